@@ -11,6 +11,7 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import LISTENING
 from admin.stack.router import has_role
 from admin.stack.supervisor import Part
+from bench.chaos.history import EDGE, Failure
 from bench.chaos.timeline import Timeline
 
 _SECONDS_TO_START = 180.0
@@ -35,6 +36,20 @@ class Components:
                     self._known_exits[name] += 1
                     self._timeline.violation(f"{name} exited by itself: see logs/{name}.log")
             await asyncio.sleep(_POLL_SECONDS)
+
+    async def watch_link(self, edge: str, offline: list[Failure]) -> None:
+        """Record when a spooling edge reports that it is offline, until cancelled."""
+        read_at, period = self._timeline.now(), None
+        with (self._stack.supervisor.logs / f"{edge}.log").open(encoding="utf-8", errors="replace") as log:
+            while True:
+                # Its log has every change, whereas polling its health would miss the short ones.
+                for line in log.readlines():
+                    if period is None and "The edge is offline" in line:
+                        offline.append(period := Failure(EDGE, edge, read_at - _POLL_SECONDS))
+                    elif period and "The edge is online" in line:
+                        period.ended_at, period = self._timeline.now(), None
+                read_at = self._timeline.now()
+                await asyncio.sleep(_POLL_SECONDS)
 
     def end(self, name: str, *, gracefully: bool = False) -> None:
         """Send SIGKILL or SIGTERM. The supervisor restarts the component."""

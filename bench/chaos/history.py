@@ -158,6 +158,10 @@ class Failure:
     began_at: float
     ended_at: float = NEVER
 
+    def reaches(self, start: float, end: float) -> bool:
+        """Whether it or its aftermath overlaps a period."""
+        return self.began_at <= end and start <= self.ended_at + AFTERMATH
+
 
 @dataclass
 class Backup:
@@ -180,6 +184,8 @@ class History:
     """The same for the wills of all CONNECTs."""
     sessions: list[Session] = field(default_factory=list)
     failures: list[Failure] = field(default_factory=list)
+    offline: list[Failure] = field(default_factory=list)
+    """When spooling edges reported that they were offline, for which a busy cluster is enough."""
     began_at: float = NEVER
     """When every client had its session, and the traffic began."""
     aborted_at: float = NEVER
@@ -194,12 +200,16 @@ class History:
             return messages[int(digits)]
         return None
 
+    def may_be_offline(self, node: str, start: float, end: float) -> bool:
+        """Whether a node is a spooling edge that was offline in a period, or failed and could not say so."""
+        return bool(self.nodes[node].spools) and any(
+            one.component == node and one.reaches(start, end) for one in (*self.offline, *self.failures)
+        )
+
     def failed(self, start: float, end: float, roles: Container[str], node: str = "") -> list[Failure]:
         """The failures of these roles, and of this node, that reach into a period."""
         return [
             one
             for one in self.failures
-            if (one.role in roles or one.component == node)
-            and one.began_at <= end
-            and start <= one.ended_at + AFTERMATH
+            if (one.role in roles or one.component == node) and one.reaches(start, end)
         ]

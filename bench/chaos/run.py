@@ -55,12 +55,15 @@ class Chaos:
 
     async def run(self) -> Outcome:
         """Run to the end, or until the broker fails to recover. A backup is not restored yet."""
-        watching = asyncio.create_task(self._components.watch())
+        offline = self.context.history.offline
+        links = [self._components.watch_link(edge, offline) for edge in self._deployment.spools]
+        watching = [asyncio.create_task(watch) for watch in (self._components.watch(), *links)]
         try:
             await self._prepare()
             await self._workload.run(self._inject_faults)
         finally:
-            watching.cancel()
+            for task in watching:
+                task.cancel()
         return self.outcome()
 
     def outcome(self) -> Outcome:

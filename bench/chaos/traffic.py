@@ -112,13 +112,14 @@ class Subscriber(Roamer):
 
     async def _prepare(self, client: Client, session_present: bool) -> None:
         changes = self._session.changes
-        if not (session_present and changes):
+        if not (session_present and any(one.acknowledged_at < NEVER for one in changes)):
             await self._change(client, self.plan.filter, self.plan.qos)
-        elif changes[-1].acknowledged_at == NEVER:
-            await self._change(client, changes[-1].filter, changes[-1].qos)
 
     async def _work(self, client: Client) -> None:
         with suppress(ConnectionLostError):
+            # No time limit applies here, because the answer follows a slow client's queued messages.
+            if (last := self._session.changes[-1]).acknowledged_at == NEVER:
+                await self._change(client, last.filter, last.qos)
             while self.plan.changes:
                 await asyncio.sleep(self._choice.uniform(*self.plan.between_changes))
                 if self._context.is_roaming:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bench.chaos.history import ABANDONED, DISCONNECTED, GATEWAY, KAFKA, NEVER, Connection, History
+from bench.chaos.history import ABANDONED, DISCONNECTED, NEVER, Connection, History
 from bench.chaos.verdict.cases import Case, Guarantee
 from bench.chaos.verdict.shares import copies_of
 from bench.chaos.verdict.subscriptions import covers
@@ -56,9 +56,7 @@ def _check_will(history: History, connection: Connection, times: Sequence[float]
             yield case.violated(f"{name} was published without cause at {times[0]:.1f} s")
     elif times or not is_due:
         yield case
-    elif history.nodes[node].spools and history.failed(
-        connection.opened_at, connection.accepted_at, (GATEWAY, KAFKA), node
-    ):
+    elif history.may_be_offline(node, connection.opened_at, connection.accepted_at):
         yield case.excused("connected to an offline edge")
     else:
         yield case.violated(f"{name} was not published", NEVER)

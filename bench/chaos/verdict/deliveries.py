@@ -105,7 +105,7 @@ def _check_absent(
     if held_until < due_at:
         return
     lasting = [one for one in session.connections if one.accepted_at < sent_at and due_at <= one.ended_at]
-    if may_be_qos_0 and not lasting:
+    if may_be_qos_0 and (not lasting or history.may_be_offline(lasting[0].node, sent_at, sent_at)):
         yield case.excused("QoS 0 while offline")
     elif may_be_qos_0 and history.failed(sent_at, due_at, (GATEWAY, ROUTER, KAFKA), lasting[0].node):
         yield case.excused("QoS 0 during a failure")

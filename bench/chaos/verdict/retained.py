@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from math import nextafter
 
-from bench.chaos.history import GATEWAY, KAFKA, NEVER, Change, History, Message
+from bench.chaos.history import NEVER, Arrival, Change, History, Message
 from bench.chaos.verdict.cases import Case, Guarantee
 from bench.chaos.verdict.subscriptions import UNSUBSCRIBED, Reception, receptions
 from sluicemq.formats.topics import parse_share
@@ -72,10 +72,9 @@ def _has_resubscribed(reception: Reception, start: float, end: float) -> bool:
 
 
 def _is_stored(history: History, value: Message, at: float) -> bool:
-    """A spooling edge that is cut off from the coordinators acknowledges a value before they have it."""
+    """A spooling edge that is offline acknowledges a value before the cluster has it."""
     return value.acknowledged_at < at and not (
-        value.spooled_by
-        and history.failed(value.sent_at, value.acknowledged_at, (GATEWAY, KAFKA), value.spooled_by)
+        value.spooled_by and history.may_be_offline(value.spooled_by, value.sent_at, value.acknowledged_at)
     )
 
 

@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from bench.chaos.history import (
+    ABANDONED,
     AFTERMATH,
     EDGE,
     GATEWAY,
@@ -126,15 +127,19 @@ def _check_offline(
         for (topic, number), arrived in copies.items()
         if topic in history.published
     ]
-    for left, back in pairwise(one for one in member.connections if one.accepted_at < NEVER):
+    abandoned = [one for one in member.connections if one.end == ABANDONED]
+    for left, back in pairwise(member.connections):
+        gone_at = max(one.closed_at for one in (left, *abandoned) if one.opened_at <= left.opened_at)
+        # The session's owner returns the messages, and a CONNECT shows how busy it is.
+        returned_at = gone_at + _RETURNING + 2 * (back.accepted_at - back.opened_at)
         served = [
             message
             for message, first in firsts
-            if left.closed_at + _RETURNING < message.sent_at
+            if returned_at < message.sent_at
             and first.arrival.at < back.opened_at
             and first.member.is_persistent
         ]
-        if not served:
+        if not served or left.accepted_at == NEVER:
             continue
         # After that, another member may have passed on what it had not been sent.
         until = min((at for at in departures if at > left.closed_at), default=NEVER)
@@ -148,7 +153,9 @@ def _check_offline(
         ]
         if not kept:
             yield case
-        elif history.failed(left.ended_at, back.opened_at, (GATEWAY, KAFKA, STORE), left.node):
+        elif history.failed(
+            left.ended_at, back.opened_at, (GATEWAY, KAFKA, STORE), left.node
+        ) or history.may_be_offline(left.node, left.ended_at, back.opened_at):
             yield case.excused("kept by a member during a failure")
         else:
             yield case.violated(

@@ -341,12 +341,12 @@ class TestRetained:
         client.change("t", 2, 250).receive(1, retain=True).receive(0, 1, 2, 3, 4)
         assert run.found() == ([] if is_persistent and is_repeated else [(RETAINED, 0)])
 
-    def test_only_an_edge_that_is_cut_off_acknowledges_a_value_early(self):
+    def test_only_an_offline_edge_acknowledges_a_value_early(self):
         run = Run(retained=(0, 1))
         run.spool(1)
         run.client(at=250).receive(0, retain=True).receive(2, 3, 4)
         assert run.found() == [(RETAINED, 1)]
-        run.fail(EDGE, "edge1", 199)
+        run.history.offline.append(Failure(EDGE, "edge1", 199))
         assert run.found() == []
 
 
