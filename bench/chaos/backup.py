@@ -8,12 +8,13 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
+from admin.backup.folder import SESSIONS
 from admin.demo.client import Client
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress
 from admin.stack.kafka import running_kafka
 from bench.chaos.commands import sluicemq
-from bench.chaos.context import RunContext
+from bench.chaos.context import RunContext, until
 from bench.chaos.history import Backup, Connection, Session
 from bench.chaos.plan import GATEWAY_SETTINGS, RETAINED_FILTER, V5, ClientPlan, client_plans
 from bench.chaos.roamer import Roamer, connect_packet, record_arrival
@@ -27,8 +28,9 @@ _FOLDER = "backup"
 _CONGESTED_PAUSE = 3.0
 """Seconds per message for the subscribers that can be slowed down, so that their queues outlast the backup."""
 _QUEUEING_SECONDS = 8.0
-_ROUND_TRIP = 0.02
-"""Added to the command's Kafka requests, so that this small cluster changes while it is read, as a large one does."""
+_ROUND_TRIP, _STALL_SECONDS = 0.02, 8.0
+"""The command's Kafka link is slow, and stalls for longer than a batch of the sink when the queues are saved. So this
+small cluster changes while it is read, as a large one does."""
 _BETWEEN_MOVES = (0.5, 2.0)
 _POLL_SECONDS = 2.0
 
@@ -51,18 +53,25 @@ async def take_backup(context: RunContext, stack: Stack, clients: Sequence[Roame
             await asyncio.sleep(choice.uniform(*_BETWEEN_MOVES))
             choice.choice(members).move()
 
+    async def stall_at_queues() -> None:
+        await until(lambda: any(folder.glob(f"{SESSIONS}.*")))
+        with relay.stalled():
+            await asyncio.sleep(_STALL_SECONDS)
+
     context.least_pause = _CONGESTED_PAUSE
     await asyncio.sleep(_QUEUEING_SECONDS)
     timeline.announce("Taking a backup")
-    began_at, moving = timeline.now(), asyncio.create_task(move_members())
-    try:
-        with KafkaRelay(stack.kafka, _ROUND_TRIP) as relay:
+    began_at, folder = timeline.now(), stack.data / _FOLDER
+    with KafkaRelay(stack.kafka, _ROUND_TRIP) as relay:
+        tasks = [asyncio.create_task(move_members()), asyncio.create_task(stall_at_queues())]
+        try:
             async with context.expecting("the backup"):
-                folder = str(stack.data / _FOLDER)
-                await sluicemq(timeline, relay.bootstrap, "backup", folder, "--store", str(stack.store))
-    finally:
-        moving.cancel()
-        context.least_pause = 0.0
+                await sluicemq(timeline, relay.bootstrap, "backup", str(folder), "--store", str(stack.store))
+        finally:
+            context.least_pause = 0.0
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
     context.history.backup = Backup(began_at, timeline.now())
 
 
