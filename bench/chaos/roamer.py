@@ -25,7 +25,8 @@ from edge.mqtt.packets import Connect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 
 _TIMEOUT = 8.0
-"""Seconds to wait for CONNACK or SUBACK before trying another node."""
+"""Seconds to wait for CONNACK or SUBACK before trying another node. Retries wait twice as long, because a
+saturated machine would otherwise spend its time on connections that their clients have given up."""
 _ROUND_TRIPS = 20
 """Added to that while Kafka is slow: a CONNECT at an edge needs 14 in series."""
 _SESSION_EXPIRY = 86_400  # seconds; longer than any run
@@ -49,6 +50,7 @@ class Roamer:
         self._history = context.history
         self._choice = context.options.random(plan.name)
         self._attempts = 0
+        self._is_retrying = False
         self._session = Session(plan.name, plan.is_persistent)
         self._flows = new_session()
         self._latest: Client | None = None
@@ -142,11 +144,13 @@ class Roamer:
         return [name for name in others if nodes[name].is_edge != nodes[last].is_edge] or others
 
     async def _connect_anywhere(self) -> Client:
+        self._is_retrying = False
         while True:
             try:
                 return await self._connect(self._choice.choice(self._destinations()))
             except (ConnectionLostError, OSError) as error:
                 self._ended(f"failed: {error!r}")
+                self._is_retrying = True
                 await asyncio.sleep(_RETRY_SECONDS)
 
     async def _connect(self, node: str) -> Client:
@@ -182,7 +186,7 @@ class Roamer:
         return connection
 
     def _timeout(self) -> float:
-        return _TIMEOUT + _ROUND_TRIPS * self._context.round_trip
+        return _TIMEOUT * (2 if self._is_retrying else 1) + _ROUND_TRIPS * self._context.round_trip
 
     async def _open(self, connection: Connection) -> Client:
         keep_alive = self._choice.choice((0, 5))  # Only some clients detect a frozen gateway.

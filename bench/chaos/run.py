@@ -73,6 +73,7 @@ class Chaos:
 
     async def _prepare(self) -> None:
         await sluicemq(self._timeline, self._deployment.stack.kafka, "share", "create", APPLICATIONS_FILTER)
+        await self._components.ready()  # The sink's start would overload the time without faults.
 
     async def _inject_faults(self) -> None:
         options = self.context.options
