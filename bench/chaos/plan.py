@@ -158,10 +158,11 @@ def _members() -> Iterator[ClientPlan]:
     """In each share group, the first member never unsubscribes, so that the group lasts."""
     for name, group, qos, pause in (
         ("member-qos1", QOS_1_GROUP, 1, _SLOW),
-        ("member-qos2", f"$share/qos2/{_ROOT}/1/+/q2", 2, _SLOW * 2),
+        ("member-qos2", f"$share/qos2/{_ROOT}/1/1/q2", 2, _SLOW * 10),
         (f"{_APPLICATION}member", f"$share/apps/{APPLICATIONS_FILTER}", 2, _SLOW * 4),
     ):
-        yield SubscriberPlan(f"{name}-0", V5, group, qos, pause=0.0, online=_LONG)
+        # With Receive Maximum 1, each QoS 2 message would wait for a Kafka write, and the group would fall behind.
+        yield SubscriberPlan(f"{name}-0", V5, group, qos, pause=0.0 if qos == 1 else None, online=_LONG)
         yield SubscriberPlan(
             f"{name}-1",
             V5,
