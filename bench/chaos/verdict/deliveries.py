@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from operator import attrgetter
 
-from bench.chaos.history import CLOCK_ERROR, GATEWAY, KAFKA, NEVER, ROUTER, Arrival, History, Message
+from bench.chaos.history import CLOCK_ERROR, GATEWAY, KAFKA, NEVER, ROUTER, Arrival, History, Message, Session
 from bench.chaos.verdict.cases import Case, Guarantee
 from bench.chaos.verdict.subscriptions import Reception, receptions, share_members
 
@@ -49,7 +49,7 @@ def check_deliveries(history: History) -> Iterator[Case]:
             if session.client not in members:
                 kind = _kind(reception)
                 yield from _check_loss(history, reception, kind)
-                yield from _check_duplicates(reception, kind)
+                yield from _check_duplicates(history, reception, kind)
                 yield from _check_order(reception, kind)
 
 
@@ -114,13 +114,17 @@ def _check_absent(
         yield case.violated(f"{message.described} is missing for {receiver}", due_at)
 
 
-def _check_duplicates(reception: Reception, kind: str) -> Iterator[Case]:
+def _check_duplicates(history: History, reception: Reception, kind: str) -> Iterator[Case]:
     case = Case(Guarantee.NO_DUPLICATES, kind)
     copies: dict[int, list[Arrival]] = defaultdict(list)
     for arrival in reception.live:
         message, earlier = reception.messages[arrival.number], copies[arrival.number]
         if not earlier:
             yield case
+        elif all(one.qos != arrival.qos for one in earlier) and _has_lost_node(
+            history, reception.session, message, arrival
+        ):
+            yield case.excused("at both levels after a node's loss")
         # The broker may resend only after a reconnect [MQTT-4.4.0-1], so no failover excuses a duplicate (I4).
         elif sum(one.connection == arrival.connection for one in earlier) >= message.max_copies or any(
             one.qos == arrival.qos == 2 for one in earlier
@@ -129,6 +133,14 @@ def _check_duplicates(reception: Reception, kind: str) -> Iterator[Case]:
         else:
             yield case.excused("resent after a reconnect")
         earlier.append(arrival)
+
+
+def _has_lost_node(history: History, session: Session, message: Message, arrival: Arrival) -> bool:
+    """Whether an earlier connection ended with its node's failure while a message was on its way."""
+    return any(
+        message.sent_at < one.ended_at and history.failed(one.ended_at, one.ended_at, (), one.node)
+        for one in session.connections[: arrival.connection]
+    )
 
 
 def _check_order(reception: Reception, kind: str) -> Iterator[Case]:

@@ -87,6 +87,8 @@ def _check_repeats(history: History, message: Message, copies: Sequence[Copy]) -
             for index, copy in enumerate(copies)
         ):
             return case.excused("resent after a reconnect")
+        if any(history.failed(one.arrival.at, last_at, (), one.connection.node) for one in copies[:-1]):
+            return case.excused("PUBACK lost with a member's node")
         if message.qos < 2 and history.failed(message.sent_at, last_at, (GATEWAY, KAFKA)):
             return case.excused("shared QoS 1 after a coordinator's failure")
     receivers = " and ".join(member.receiver(arrival) for member, arrival in copies)

@@ -249,6 +249,14 @@ class TestChangingFilters:
         client.receive(1, qos=1)
         assert run.found() == [(DUPLICATES, 1)]
 
+    @pytest.mark.parametrize(("lost_node", "found"), [("gw1", []), ("gw2", [(DUPLICATES, 0)])])
+    def test_a_message_arrives_at_both_levels_only_after_the_loss_of_the_clients_node(self, lost_node, found):
+        run = Run()
+        run.fail(GATEWAY, lost_node, 102)
+        client = run.client(qos=0).change("t", 1, 100.5).leave(103).connect(110, "gw2")
+        client.receive(0).receive(0, 1, 2, 3, 4, qos=1)
+        assert run.found() == found
+
 
 class TestShareGroups:
     def test_each_message_reaches_some_member_in_any_order(self):
@@ -259,18 +267,20 @@ class TestShareGroups:
         assert run.found() == [(LOSS, 2)]
 
     @pytest.mark.parametrize("qos", [1, 2])
-    @pytest.mark.parametrize("cause", [GATEWAY, "disconnect", ROUTER, "unsubscribe"])
-    def test_only_qos_1_repeats_after_a_disconnect_or_a_coordinators_failure(self, qos, cause):
+    @pytest.mark.parametrize("cause", [GATEWAY, EDGE, "disconnect", ROUTER, "unsubscribe"])
+    def test_only_qos_1_repeats_after_a_disconnect_or_a_nodes_failure(self, qos, cause):
         run = Run(qos)
         run.client(GROUP).receive(0, 1, 2, 3, 4, at=110)
-        other = run.client(GROUP).receive(0)
+        other = run.client(GROUP, node="edge1").receive(0)
         if cause == "disconnect":
             other.leave(103)
         elif cause == "unsubscribe":
             other.change(GROUP, None, 103)
         else:
-            run.fail(cause, "other", 103)
-        assert run.found() == ([] if qos == 1 and cause in (GATEWAY, "disconnect") else [(DUPLICATES, 0)])
+            run.fail(cause, "edge1" if cause == EDGE else "other", 103)
+        assert run.found() == (
+            [] if qos == 1 and cause in (GATEWAY, EDGE, "disconnect") else [(DUPLICATES, 0)]
+        )
 
     @pytest.mark.parametrize(
         ("qos", "leaves_at", "lost_node", "is_excused"),
