@@ -273,7 +273,8 @@ async def test_a_load_does_not_hold_acknowledged_messages_while_the_sink_lags(wo
 
 
 async def test_the_confirmation_separates_the_queue_from_later_subscriptions(world, edge):
-    queued, floors = world.route(30), []
+    world.route(30)
+    floors = []
     world.move_partition()
     world.held.add(TOPICS.persisted)
     edge.open()
@@ -283,9 +284,9 @@ async def test_the_confirmation_separates_the_queue_from_later_subscriptions(wor
     await world.run()
     assert floors == [(29,)]
     edge.devices.attach(edge.client)
-    edge.local.add(edge.client, "a", Subscription(0))
-    world.route(1)
-    assert await edge.drain() == queued
+    edge.local.add(edge.client, "a", Subscription(1, floors=floors[0]))
+    later = world.route(1)
+    assert await edge.drain() == later
 
 
 async def test_connack_does_not_wait_long_for_a_forwarder(edge, monkeypatch):

@@ -95,7 +95,7 @@ def plain_fold(start, rows, counts):
 
 
 class RecordingStore:
-    operations = 0
+    operations = expired = 0
 
     def __init__(self):
         self.batches = []
