@@ -37,6 +37,13 @@ def partition_at_source(source_partition: int) -> int:
     return source_partition % RULE_STRIDE
 
 
+def includes(highest: Sequence[int], partition: int, offset: int) -> bool:
+    """Whether a message, or the input of a rule's message, is at or before its partition's offset."""
+    if is_of_rule(partition):
+        partition = partition_at_source(partition)
+    return partition < len(highest) and offset <= highest[partition]
+
+
 @dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Route:
     """A routed record's source position and matching filter."""

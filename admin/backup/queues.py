@@ -13,7 +13,7 @@ from admin.backup.sessions import Returning, StoredSession, read_sessions
 from contracts.application_progress import Progress, unfinished
 from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
-from contracts.routed_record import is_of_rule, partition_at_source
+from contracts.routed_record import includes
 from contracts.session_event import APPLICATION, Subscription
 from contracts.shared_record import is_group
 from coordinator.sessions.releases import is_below_qos_2, returned_of
@@ -105,12 +105,9 @@ class Queues:
 
 def _predates(message: Message, subscriptions: dict[str, Subscription]) -> bool:
     """Whether each matching subscription is newer than the message. A restored one could no longer tell."""
-    partition = message.source_partition
-    if is_of_rule(partition):
-        partition = partition_at_source(partition)
 
     def is_newer(one: Subscription) -> bool:
-        return partition < len(one.floors) and message.source_offset <= one.floors[partition]
+        return includes(one.floors, message.source_partition, message.source_offset)
 
     own = subscriptions.get(message.filter)
     if own is not None and not is_newer(own):

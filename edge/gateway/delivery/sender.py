@@ -193,7 +193,8 @@ def _as_routed(
     was_sent: bool,
 ) -> Mapping[str, Subscription]:
     """A replacement must neither drop nor alter the queued messages [MQTT-3.8.4-4]."""
-    # Neither has a position to go by. A copy has the QoS of the SUBSCRIBE that it answers.
+    # The ids of retained copies and shared messages do not show whether they precede a change. A copy's record
+    # already has at most the QoS of its SUBSCRIBE.
     if is_copy(message.source_partition) or (was_sent and is_group(message.filter)):
         earlier = history.highest_qos(message.filter)
         return {filter: replace(one, qos=max(one.qos, earlier)) for filter, one in current.items()}

@@ -19,12 +19,12 @@ from operator import attrgetter
 from pyroaring import BitMap64
 
 from contracts.publish_record import routes_version
-from contracts.routed_record import Route
+from contracts.routed_record import Route, includes
 from contracts.session_event import StoredChange, StoredHistory
 from contracts.session_subscriptions import estimated_bytes
 from contracts.shared_record import RecordHeaders
 from contracts.wall_clock import epoch_ms
-from edge.gateway.matching.local import LocalSubscriptions, Subscription, includes
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
 
 _SPARE = 1_000  # versions that are kept beyond two for each held filter (I10)

@@ -6,13 +6,13 @@ A routed record names its filter, so delivery is one lookup. Finding all filters
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Generic, TypeVar
 
 from contracts import session_event
-from contracts.routed_record import is_of_rule, partition_at_source
+from contracts.routed_record import includes
 from contracts.shared_record import is_group
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
@@ -71,13 +71,6 @@ class Subscription:
         if partition < len(floors):  # saves a call for each delivery
             return offset <= floors[partition]
         return includes(floors, partition, offset)
-
-
-def includes(highest: Sequence[int], partition: int, offset: int) -> bool:
-    """Whether a message, or the input of a rule's message, is at or before its partition's offset."""
-    if is_of_rule(partition):
-        partition = partition_at_source(partition)
-    return partition < len(highest) and offset <= highest[partition]
 
 
 FindSubscriptions = Callable[[str | None, str], Mapping[str, Subscription]]
