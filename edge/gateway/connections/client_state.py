@@ -13,6 +13,7 @@ from sluicemq.formats.headers import Headers
 if TYPE_CHECKING:
     from edge.gateway.connections.held_messages import HeldMessages
     from edge.gateway.matching.history import SubscriptionHistory
+    from edge.gateway.matching.last_sent import LastSent
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from edge.mqtt.packets import Publish
     from identity.rules import Permissions
@@ -55,6 +56,7 @@ class ClientState:
         "is_persistent",
         "is_will_triggered",
         "keep_alive",
+        "last_sent",
         "outflow",
         "permissions",
         "settled",
@@ -100,6 +102,8 @@ class ClientState:
         """Delivers from that log, from just before CONNACK to the end of the connection."""
         self.history: SubscriptionHistory | None = None
         """The earlier subscriptions of its persistent session, while messages may predate a change."""
+        self.last_sent: LastSent | None = None
+        """The retained values that its persistent session was sent last."""
         self.held_messages: HeldMessages | None = None
         """Set while a new subscription gets its retained messages."""
         self.is_fenced = False

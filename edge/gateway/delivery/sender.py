@@ -17,8 +17,8 @@ from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.delivery.last_sent import LastSent
 from edge.gateway.matching.history import SubscriptionHistory
+from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.matching.local import FindSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
 from edge.mqtt.errors import LocalProtocolError
@@ -57,7 +57,7 @@ class Sender:
         self._log_name = log_name
         self._counters = counters
         self._find = find
-        self._newest = LastSent()
+        self._newest = connection.last_sent = connection.last_sent or LastSent()
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
         release a later message with the same id before resending it (I5)."""

@@ -29,7 +29,7 @@ from edge.gateway.matching.overlaps import together
 
 _SPARE = 1_000  # versions that are kept beyond two for each held filter (I10)
 _STORED_BYTES, _STORED_POSITIONS = 64 << 10, 1_000  # they must fit in the session's record
-_IN_TRANSIT_MS = 600_000  # far longer than a working router needs
+IN_TRANSIT_MS = 600_000  # far longer than a working router needs
 _ABSENT = Subscription(-1)
 _NUMBERS = count()
 
@@ -68,18 +68,26 @@ class SubscriptionHistory:
     @property
     def is_recent(self) -> bool:
         """Whether messages from before the last change may still be on their way to this node."""
-        return epoch_ms() - self._changed_at_ms < _IN_TRANSIT_MS
+        return epoch_ms() - self._changed_at_ms < IN_TRANSIT_MS
 
     def begin(self, start: tuple[int, ...], held: int) -> Change:
         """Begin a change of a client that holds so many filters."""
-        while self.changes and self._size + len(self.changes) > _SPARE + 2 * held:
-            oldest = self.changes.popleft()
-            for filter in self._before.filters(oldest):
-                self._before.remove(oldest, filter)
-                self._size -= 1
+        while len(self.changes) > 1 and self._size + len(self.changes) > _SPARE + 2 * held:
+            self._merge_oldest()
         self._changed_at_ms = epoch_ms()
         self.changes.append(Change(start))
         return self.changes[-1]
+
+    def _merge_oldest(self) -> None:
+        """Replace the two oldest changes with their summary."""
+        summary = self._summary(self.changes[1])
+        for change in (self.changes.popleft(), self.changes[0]):
+            for filter in self._before.filters(change):
+                self._before.remove(change, filter)
+                self._size -= 1
+        for one in summary.before:
+            self._before.add(self.changes[0], one.filter, Subscription.of(one))
+            self._size += 1
 
     def end(self, change: Change, end: tuple[int, ...], version: tuple[int, ...]) -> None:
         """End a change, and those before it."""
@@ -170,7 +178,7 @@ class SubscriptionHistory:
 
     def _summary(self, last: Change) -> StoredChange:
         """Stands for a change and all before it: the log delivers what it has, at the highest QoS of that time."""
-        earlier = (one for one in self.changes if one.number <= last.number)
+        earlier = takewhile(lambda one: one.number <= last.number, self.changes)
         levels = (
             self._before.holders(name)[one].qos for one in earlier for name in self._before.filters(one)
         )

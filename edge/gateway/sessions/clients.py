@@ -14,7 +14,7 @@ from typing import Protocol
 
 from contracts.link.port import Done
 from contracts.session_event import ConnectionEnded as Ended
-from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Rejected
+from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Rejected, StoredHistory
 from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
@@ -23,6 +23,7 @@ from edge.gateway.connections.session_handle import Phase, SessionHandle
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.matching.history import SubscriptionHistory
+from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.sessions.connect_policy import ConnectPolicy
 from edge.gateway.sessions.wills import TriggeredWills, will_of
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
@@ -141,6 +142,9 @@ class Clients:
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
         if answer.history is not None and answer.history.changes:
             self._registry[handle].history = SubscriptionHistory(answer.history)
+        # Unless it is known what was sent, a newer value could suppress the resend of an open QoS 2 delivery.
+        if answer.history is not None and not answer.is_sent_unknown:
+            self._registry[handle].last_sent = LastSent(answer.history.values)
         self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
 
     def rejected(self, answer: Rejected) -> None:
@@ -271,7 +275,6 @@ class Clients:
 
     def release(self, handle: SessionHandle, expiry: int | None) -> None:
         """Tell the owner that a connection has ended, and remove it. An `expiry` of None withdraws its CONNECT."""
-        history = self._registry[handle].history
         ended = Ended(
             self._node,
             self._context.incarnation,
@@ -282,7 +285,7 @@ class Clients:
             is_will_left=self._registry[handle].is_will_triggered,
             is_unfed=handle.sent is None,
             is_sent_partial=handle.is_sent_partial,
-            history=None if history is None else history.stored(),
+            history=_stored_history(self._registry[handle]),
         )
         self._send(handle, ended)
         self.remove(handle)
@@ -374,3 +377,9 @@ class Clients:
             connection.settled = published
         else:
             published()
+
+
+def _stored_history(connection: Connection) -> StoredHistory | None:
+    history = None if connection.history is None else connection.history.stored()
+    values = () if connection.last_sent is None else connection.last_sent.stored()
+    return replace(history or StoredHistory(), values=values) if values else history

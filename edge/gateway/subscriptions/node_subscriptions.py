@@ -135,6 +135,8 @@ class NodeSubscriptions:
                 elif is_rerouted or is_group(filter):  # a share group's member is marked online
                     self._writer.put(connection, stored[filter], writes.expect())
 
+        if granted.history is not None:
+            self._registry.retained.resume(connection, granted.history.values)
         pending = PendingWrites(partial(self._writer.when_written, connection.client_id, done))
         self._in_batches(connection, list(stored), restore, pending.add())
         self._transitions.resume(connection, pending.add())

@@ -214,9 +214,9 @@ class LiveOrder(Generic[Subscriber]):
         floors[topic] = max(floors.get(topic, (partition, offset)), (partition, offset))
         self._when_passed(partition, offset, partial(self._lift, subscriber, topic, offset))
 
-    def forget(self, subscriber: Subscriber) -> None:
-        """A connection has ended."""
-        self._floors.pop(subscriber, None)
+    def forget(self, subscriber: Subscriber) -> Mapping[str, tuple[int, int]]:
+        """A connection has ended. Returns the positions of its copies that are still ahead, by topic."""
+        return self._floors.pop(subscriber, {})
 
     def _lift(self, subscriber: Subscriber, topic: str, offset: int) -> None:
         floors = self._floors.get(subscriber, {})

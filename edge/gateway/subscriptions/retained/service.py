@@ -7,7 +7,7 @@ and the copies follow it. The client's later packets and SUBACKs wait for the la
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from weakref import WeakValueDictionary
@@ -22,7 +22,7 @@ from contracts.link.retained import (
     RetainedFilter,
     RetainedPage,
 )
-from contracts.session_event import APPLICATION
+from contracts.session_event import APPLICATION, SentValue
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.held_messages import HeldMessages
@@ -138,10 +138,19 @@ class RetainedDelivery:
             holder.is_offline = connection.is_persistent and connection.core.state is State.CLOSED
         release_held(connection, filter)
 
+    def resume(self, connection: Connection, values: Iterable[SentValue]) -> None:
+        """Keep older messages in the downlink from following the copies of the session's last connection."""
+        ahead = [one for one in values if one.ahead >= 0]
+        for one in ahead:
+            self.order.sent(connection, one.topic, one.partition, one.ahead)
+        if ahead and self._link.is_remote:  # no periodic probe would release them
+            self._request_probe()
+
     def left(self, connection: Connection) -> None:
         """A connection is closed: its pending packets are never acknowledged."""
         self._writing.pop(connection, None)
-        self.order.forget(connection)
+        if (ahead := self.order.forget(connection)) and connection.last_sent is not None:
+            connection.last_sent.add_ahead(ahead)
         for pending in self._reading.pop(connection, ()):
             if pending.reading is not None:
                 pending.reading.close()

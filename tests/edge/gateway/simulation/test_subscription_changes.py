@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from edge.gateway.matching import history
 from edge.gateway.settings.config import GatewayConfig
 from edge.gateway.subscriptions.retained import reading
 from tests.edge.gateway.simulation.cluster import Cluster
@@ -83,6 +84,41 @@ def test_nothing_is_lost_repeated_or_reordered(seeds):
         assert random_run(seed) == [], f"seed {seed}"
 
 
+@simulated
+async def racing_run(seed):
+    """Persistent clients subscribe to a topic whose retained value keeps changing, and reconnect at once."""
+    chance = Random(seed)
+    cluster = Cluster(chance, CONFIG)
+    clients = [connect(name, cluster, chance, chance.choice((1, 10))) for name in ("device", "app")]
+    bystander = connect("clean", cluster, chance, 10)
+    await settle()
+    for topic in TOPICS:
+        bystander.change(topic, 0, 2)
+    for qos, topic in enumerate(TOPICS):
+        pace = chance.choice((0.02, 0.1, 0.5))
+        for step in range(12):
+            cluster.publish(topic, 2, retain=True)
+            cluster.roll_over()
+            for client in clients:
+                if step == 3:
+                    client.change(topic, qos, 0)
+                elif step > 3 and chance.random() < 0.4:
+                    client.reconnect()
+                elif step > 3 and chance.random() < 0.1:
+                    client.change(topic, qos, 0)
+            await asyncio.sleep(chance.uniform(0, pace))
+        await settle()
+    sessions = [client.sessions[0] for client in clients]
+    return [
+        (kind, one.name, what) for one in sessions for kind, what in violations(one, cluster.published, 0)
+    ]
+
+
+def test_retained_values_stay_in_order_across_reconnects():
+    for seed in range(80):
+        assert racing_run(seed) == [], f"seed {seed}"
+
+
 async def slow_client(name, **settings):
     """A cluster, a client with Receive Maximum 1, and its arrivals."""
     chance = Random(1)
@@ -135,6 +171,30 @@ async def test_a_queue_keeps_its_qos_when_all_filters_change_to_0(name, filters,
         client.reconnect()
     await settle()
     assert sorted((one.message.number, one.qos) for one in arrivals) == [(one, 2) for one in range(600)]
+
+
+@pytest.mark.parametrize("name", ["device", "app"])
+@simulated
+async def test_a_queue_outlasts_more_changes_than_the_history_keeps(name, monkeypatch):
+    monkeypatch.setattr(history, "_SPARE", 10)
+    cluster, client, arrivals = await slow_client(name)
+    client.change("t", 2, 2)
+    await settle()
+    for _ in range(600):
+        cluster.publish("t", 2)
+    await asyncio.sleep(3)
+    client.change("t", 0, 2)
+    for number in range(20):
+        client.change("other", number % 2, 2)
+        await answered(client)
+    assert len(arrivals) < 500
+    await settle()
+    cluster.publish("t", 2)
+    await settle()
+    assert [(one.message.number, one.qos) for one in arrivals] == [
+        *((one, 2) for one in range(600)),
+        (600, 0),
+    ]
 
 
 @pytest.mark.parametrize("name", CLIENTS)

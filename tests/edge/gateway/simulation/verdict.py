@@ -122,15 +122,24 @@ def _retained(history, change, messages):
                 yield "live message before the retained value", (change, one, first)
 
 
+def _may_follow_copy(history, arrival):
+    """In a persistent session's log, a copy can precede older messages of an existing subscription."""
+    topic = arrival.message.topic
+    return (history.is_persistent and arrival.qos and not arrival.is_copy) and any(
+        levels != {None}
+        for one in history.changes
+        if one.qos is not None and matches(one.filter, topic)
+        if arrival.message.sent_at < one.done_at and one.asked_at < arrival.at
+        for levels in history.levels(topic, arrival.message.sent_at, one.asked_at - 1e-9).values()
+    )
+
+
 def _order(history):
     """By topic and QoS [MQTT-4.6.0-6]. A copy may follow newer messages that did not replace it."""
-    live, retained, last_at = {}, {}, 0
+    live, retained = {}, {}
     for one in (one for one in history.arrivals if not one.dup):
-        if not history.stays_connected(last_at, last_at := one.at):
-            retained.clear()  # that order holds within a connection
         key, number = (one.message.topic, one.qos), one.message.number
-        # In a persistent session's log, a copy can precede older messages of an existing subscription.
-        is_stale = number < retained.get(key, -1) and (one.is_copy or not (history.is_persistent and one.qos))
+        is_stale = number < retained.get(key, -1) and not _may_follow_copy(history, one)
         if is_stale or (number < live.get(key, -1) and not one.is_copy):
             yield "out of order", one
         if not one.is_copy:

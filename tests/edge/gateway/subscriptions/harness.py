@@ -29,7 +29,7 @@ async def idle():
 
 
 class FakeClient:
-    history = held_messages = None
+    history = last_sent = held_messages = None
 
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"

@@ -25,7 +25,7 @@ LIMITS = ServerLimits(maximum_in_flight=10)
 class FakeConnection:
     """A feed's view of a connection; the test controls the client side."""
 
-    tracer = handle = history = held_messages = None
+    tracer = handle = history = last_sent = held_messages = None
     is_fenced = False
     id = "connection"
 

@@ -6,8 +6,10 @@ from dataclasses import replace
 
 from contracts.persisted_record import Message
 from contracts.retained_record import COPIES, SUBSCRIBED
-from edge.gateway.delivery import last_sent
-from edge.gateway.delivery.last_sent import LastSent
+from contracts.session_event import ConnectionEnded, StoredHistory, decode_event, encode
+from contracts.wall_clock import epoch_ms
+from edge.gateway.matching import last_sent
+from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.matching.local import Subscription
 
 
@@ -69,3 +71,25 @@ def test_remembered_offsets_are_bounded() -> None:
     for number in range(2 * last_sent._REMEMBERED):
         newest.is_behind(live(number, f"t/{number}"), held("#"), retain=True)
     assert len(newest._sent) == last_sent._REMEMBERED
+
+
+def test_the_next_connection_gets_the_latest_values_that_fit() -> None:
+    first = LastSent()
+    for number in range(1_000):
+        first.is_behind(live(6, f"t/{number}"), held("#"), retain=True)
+    first.is_behind(copy(5), held("#"))
+    ended = encode(ConnectionEnded("gw1", "boot", "c", 60, 0, history=StoredHistory(values=first.stored())))
+    assert len(ended) < last_sent._STORED_BYTES
+    second = LastSent(decode_event(ended).history.values)
+    assert second.is_behind(copy(5, topic="t/700"), held("#"))
+    assert second.is_behind(live(4), held("#"))
+    assert not second.is_behind(live(6), held("#"))
+
+
+def test_only_old_values_are_forgotten(monkeypatch) -> None:
+    newest = LastSent()
+    newest.is_behind(live(1, "old"), held("#"), retain=True)
+    monkeypatch.setattr(last_sent, "epoch_ms", lambda: epoch_ms() + last_sent.IN_TRANSIT_MS)
+    newest.is_behind(live(2, "new"), held("#"), retain=True)
+    newest.forget_old()
+    assert [one.topic for one in newest.stored()] == ["new"]

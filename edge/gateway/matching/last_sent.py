@@ -1,19 +1,24 @@
-"""Keeps a topic's retained and live messages from going backwards on one connection of a persistent session (I9).
+"""Keeps a topic's retained and live messages from going backwards in a persistent session (I9).
 
 A coordinator appends copies of retained messages to the session's log and the router appends live messages, so either
-can overtake the other. No I/O; only the most recent topics are remembered.
+can overtake the other. No I/O; only the most recent topics are remembered, and passed on to the next connection.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from itertools import islice
 
 from contracts.persisted_record import Message
 from contracts.retained_record import decode_copy, is_copy
+from contracts.session_event import SentValue
+from contracts.wall_clock import epoch_ms
+from edge.gateway.matching.history import IN_TRANSIT_MS
 from edge.gateway.matching.local import Subscription
 
 _REMEMBERED = 1_000  # topics with a recent RETAIN; a copy that races with one arrives within this many
+_STORED_BYTES = 32 << 10  # they must fit in the session's record
 
 
 @dataclass(slots=True)
@@ -25,13 +30,40 @@ class _Sent:
     """The newest live message that was published with RETAIN."""
     floors: dict[str, int] = field(default_factory=dict)
     """By filter, the copy sent for a new subscription. Live messages up to here predate that subscription."""
+    at_ms: int = 0
+    """When the latest of these was sent."""
+    ahead: int = -1
+    """As in `SentValue`."""
 
 
 class LastSent:
     """The retained values that were sent last, by topic."""
 
-    def __init__(self) -> None:
-        self._sent: dict[str, _Sent] = {}
+    def __init__(self, stored: Iterable[SentValue] = ()) -> None:
+        self._sent = {
+            one.topic: _Sent(one.partition, one.live, dict(one.copies), one.at_ms) for one in stored
+        }
+
+    def stored(self) -> tuple[SentValue, ...]:
+        """For the session's next connection: the latest values that fit."""
+        values, room = [], _STORED_BYTES
+        for topic, sent in reversed(self._sent.items()):
+            copies = tuple(sent.floors.items())
+            value = SentValue(topic, sent.partition, sent.at_ms, sent.retained, copies, sent.ahead)
+            if (room := room - len(ascii(value))) < 0:
+                break
+            values.append(value)
+        return tuple(reversed(values))
+
+    def add_ahead(self, positions: Mapping[str, tuple[int, int]]) -> None:
+        """Add the QoS 0 copies that are ahead of the downlink at the connection's end, by topic."""
+        for topic, (partition, offset) in islice(positions.items(), _REMEMBERED):
+            self._entry(topic, partition).ahead = offset
+
+    def forget_old(self) -> None:
+        """Drop the values that no message in transit can predate. The session's queue must be empty."""
+        oldest = epoch_ms() - IN_TRANSIT_MS
+        self._sent = {topic: sent for topic, sent in self._sent.items() if sent.at_ms > oldest}
 
     def is_behind(
         self, message: Message, filters: Mapping[str, Subscription], *, retain: bool = False
@@ -51,7 +83,7 @@ class LastSent:
         if all(offset <= sent.floors.get(filter, -1) for filter in filters):
             return True
         if retain:
-            sent.retained = max(sent.retained, offset)
+            sent.retained, sent.at_ms = max(sent.retained, offset), epoch_ms()
         return False
 
     def _is_copy_behind(self, message: Message, subscription: Subscription) -> bool:
@@ -63,7 +95,7 @@ class LastSent:
         if max(sent.retained, sent.floors.get(message.filter, -1)) > copy.offset:
             return True
         if may_race:
-            sent.floors[message.filter] = copy.offset
+            sent.floors[message.filter], sent.at_ms = copy.offset, epoch_ms()
         # What the client received before it made this subscription does not replace the copy [MQTT-3.3.1-9].
         return may_race and sent.retained == copy.offset
 
