@@ -109,7 +109,10 @@ def is_repeatable(writes: Iterable[Write]) -> bool:
 
 
 def receiver(members: Sequence[Member], nodes: Nodes = None) -> Member | None:
-    """The online member that gets the parked messages; a persistent one if the group has any."""
+    """The online member that gets the parked messages; a persistent one if the group has any.
+
+    They arrive all at once, which could overflow a clean session's queue.
+    """
     persistent = [member for member in members if _can_queue(member)]
     candidates = [member for member in persistent or members if member.is_online]
     return next(

@@ -148,7 +148,7 @@ class _Member(Generic[State]):
         self._poll(0 if assignment.waiting else seconds)
         batch = assignment.batch()
         processing = self._processing = self._processor.submit(self._process, batch)
-        if wait([processing], _SLOW).not_done:
+        if not self._await(processing, time.monotonic() + _SLOW):
             self._poll_during(processing, batch)
         if (error := processing.exception()) is None:
             self._stalls.processed()
@@ -236,12 +236,19 @@ class _Member(Generic[State]):
     def _hand_over(self) -> None:
         """Wait for the running batch, because nothing fences what it writes outside its transaction."""
         deadline = time.monotonic() + _HANDOVER
-        if (processing := self._processing) is None or wait([processing], _HANDOVER).not_done:
+        if (processing := self._processing) is None or not self._await(processing, deadline):
             return
         if processing.exception() is None and self._assignment.states:
             last = self._processor.submit(self._role.hand_over, self._assignment.batch(is_empty=True))
-            while wait([last], _TICK).not_done and time.monotonic() < deadline:
-                self._assignment.update_membership()
+            self._await(last, deadline)
+
+    def _await(self, work: Future[None], deadline: float) -> bool:
+        """Whether the role's work ends in time. A rebalance needs no poll to outdate the generation that it commits in."""
+        while wait([work], _TICK).not_done:
+            if time.monotonic() > deadline:
+                return False
+            self._assignment.update_membership()
+        return True
 
     def _lost(self, _consumer: Consumer, partitions: list[TopicPartition]) -> None:
         self._assignment.remove(one.partition for one in partitions)

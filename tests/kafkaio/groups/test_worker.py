@@ -222,6 +222,23 @@ async def test_a_transaction_that_a_rebalance_aborts_is_repeated_without_a_reloa
     assert first.loads == [0]
 
 
+async def test_a_batch_that_a_revocation_waits_for_commits_in_the_new_generation(group, monkeypatch):
+    group.create(2)
+    started, handed_over = threading.Event(), []
+    update, hand_over = Assignment.update_membership, worker._Member._hand_over
+    monkeypatch.setattr(worker._Member, "_hand_over", lambda member: (group.release.set(), hand_over(member)))
+    first = group.join(before_commit=lambda: (started.set(), group.release.wait()))
+    first.hand_over = lambda batch: handed_over.append(sorted(batch.states))
+    await eventually(lambda: len(first.loads) == 2, "both loads")
+    group.write(b"1")
+    await eventually(started.is_set, "the batch")
+    # The generation and the revocation arrive within one poll.
+    monkeypatch.setattr(Assignment, "update_membership", lambda one: group.release.is_set() and update(one))
+    second = group.join()
+    await eventually(lambda: second.loads, "the takeover")
+    assert (first.values, handed_over, len(first.loads)) == ([b"1"], [[0, 1]], 2)
+
+
 async def test_more_than_a_batch_arrives_during_a_slow_one(group, monkeypatch):
     group.create(1)
     paused, pause = threading.Event(), Assignment.pause
