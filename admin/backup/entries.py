@@ -8,7 +8,7 @@ import msgspec
 
 from contracts import persisted_record
 from contracts.retained_record import is_copy
-from contracts.session_event import Subscription
+from contracts.session_event import StoredHistory, Subscription
 from contracts.shared_record import without_member
 
 Headers = list[tuple[str, bytes | None]]
@@ -43,6 +43,8 @@ class Session(_Entry):
     """The `retention.*` settings of an APPLICATION's topic."""
     has_lowered_qos: bool = False
     """Whether a share group's message may have been sent at QoS 2 although its subscription now has less."""
+    history: StoredHistory | None = None
+    """The subscription changes that its messages may predate (history.py)."""
 
 
 class DelayedWill(msgspec.Struct, gc=False):

@@ -7,12 +7,14 @@ from collections.abc import Iterator
 
 from admin.backup.entries import Entry, Queued
 from admin.backup.groups import ApplicationGroups, DeviceGroups
+from admin.backup.history import Changes, with_version
 from admin.backup.logs import Logs
 from admin.backup.persisted import PersistedQueues
 from admin.backup.sessions import Returning, StoredSession, read_sessions
 from contracts.application_progress import Progress, unfinished
 from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
+from contracts.publish_record import ROUTES_VERSION
 from contracts.routed_record import includes
 from contracts.session_event import APPLICATION, Subscription
 from contracts.shared_record import is_group
@@ -60,7 +62,8 @@ class Queues:
             retention = self._logs.retention(self._logs.topics.application(session.client_id))
         else:
             messages, received = self._persisted.take(session.client_id)
-        sent = set(session.record.sent)
+        sent, history = set(session.record.sent), session.record.history
+        changes = Changes(history, session.subscriptions) if history else None
         last_sent_as = {session.packet_id(offset): offset for offset in sorted(sent)}
         # A PUBREC whose packet id was used again is complete.
         open_ids = [
@@ -77,9 +80,15 @@ class Queues:
                 queued.packet_id = session.packet_id(message.offset)
             elif message.offset in sent:
                 queued.packet_id = session.packet_id(message.offset)
-            elif _predates(message, session.subscriptions):
-                continue
-            yield queued
+            if changes is None or queued.is_retained_copy or is_group(message.filter):
+                is_wanted = not _predates(message, session.subscriptions)
+                if h.first(queued.headers, ROUTES_VERSION):  # it would seem newer than future changes
+                    queued.headers = with_version(queued.headers, 0)
+            else:
+                later = changes.count_later(message)
+                is_wanted, queued.headers = later is not None, with_version(queued.headers, later or 0)
+            if is_wanted or queued.packet_id is not None:
+                yield queued
 
     def _of_application(self, session: StoredSession) -> tuple[Iterator[Message], set[int]]:
         if (progress := session.progress) is None:

@@ -365,4 +365,5 @@ def _session_record(
         packet_ids=tuple(number for pair in packet_ids.items() for number in pair),
         has_left_group=has_left_group,
         has_lowered_qos=session.has_lowered_qos,
+        history=session.history,
     )

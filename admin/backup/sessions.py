@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from admin.backup.entries import DelayedWill, Session
+from admin.backup.history import without_offsets
 from admin.backup.logs import Logs
 from contracts import session_event, session_record
 from contracts.application_progress import Progress
@@ -94,6 +95,7 @@ class StoredSession:
             self.will,
             retention,
             record.has_lowered_qos,
+            without_offsets(record.history),
         )
 
     @property
