@@ -243,7 +243,7 @@ class _Member(Generic[State]):
             self._await(last, deadline)
 
     def _await(self, work: Future[None], deadline: float) -> bool:
-        """Whether the role's work ends in time. A rebalance needs no poll to outdate the generation that it commits in."""
+        """Whether the role's work ends in time. Its commits need the generation, which changes without a poll."""
         while wait([work], _TICK).not_done:
             if time.monotonic() > deadline:
                 return False
