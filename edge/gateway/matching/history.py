@@ -150,14 +150,18 @@ class SubscriptionHistory:
         for filter in self._before.matching(route.topic):
             for change, before in self._before.holders(filter).items():
                 undone[change][filter] = before
+        is_possible = True
         for change in sorted(undone, key=attrgetter("number"), reverse=True):
+            may_precede = _may_precede(change, route, read)
             # Without the header, it was published while no persistent session subscribed at QoS 0.
-            if not (_may_precede(change, route, read) or (read is None and _has_qos_0(version))):
+            if not (may_precede or (read is None and _has_qos_0(version))):
                 break
-            if not includes(change.start, route.partition, route.offset):
+            if is_possible and not includes(change.start, route.partition, route.offset):
                 yield version
             version = {name: one for name, one in {**version, **undone[change]}.items() if one is not _ABSENT}
-        yield version
+            is_possible = may_precede or any(one.qos for one in version.values())
+        if is_possible:
+            yield version
 
     def stored(self) -> StoredHistory:
         """For the session's next connection: the latest changes that fit, and a summary of the others."""

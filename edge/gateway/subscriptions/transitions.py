@@ -102,6 +102,8 @@ class Transitions:
             # Without its subscription, a message in flight would be resent as it was published [MQTT-4.4.0-1].
             if len(levels) > 1 or (old and (new or (old.qos == 1 and connection.core.in_flight))):
                 yield from levels
+            elif new and not new.qos and connection.history is not None:
+                yield 0  # as part of the previous change, it would seem to replace what that one removed
 
     def _unchanged_by_qos(self, connection: Connection, changed: Versions) -> dict[int, list[str]]:
         filters = defaultdict(list)

@@ -116,6 +116,8 @@ def _retained(history, change, messages):
     if first is None and (is_new or value[0] is retained[-1]):
         yield "retained value missing", (change, value)
     elif is_new and first.message is value[0] and first.is_copy:
+        if first.qos > max(one.qos for one in (change, *later)):
+            return  # it is the copy for another filter
         for one in arrivals[: arrivals.index(first)]:
             is_ordered = bool(one.qos) == bool(first.qos) or not (history.is_persistent or later)
             if one.message.sent_at > change.done_at and is_ordered:
