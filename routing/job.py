@@ -10,10 +10,9 @@ from __future__ import annotations
 import argparse
 import contextlib
 import logging
-import re
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
@@ -28,6 +27,7 @@ from kafkaio import Kafka
 from kafkaio.arguments import add_kafka_options, parsed_kafka
 from routing.access import check_router_access
 from routing.connection_options import connection_options
+from routing.drop_counts import DropCounts
 from routing.errors import HooksError, RoutingError
 from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.failure_log import FailureLog
@@ -35,6 +35,7 @@ from routing.hooks.hooks import Hooks
 from routing.pipeline import route
 from routing.records import stream_publishes, write_records
 from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
+from routing.shared_array import is_local
 from routing.size_guard import size_limits
 from routing.skipping import SkippedOffsets
 from routing.sources import register_sources
@@ -47,6 +48,7 @@ from routing.supervision.overlap import PreparedQuery
 from routing.supervision.planning import QueryPlan
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.survey import read_table
+from routing.transforms.drops import Keep, uncounted
 from routing.transforms.old_markers import drop_old_markers
 from routing.transforms.routed import ReroutedRange
 from sluicemq.formats.errors import ContractError
@@ -69,7 +71,6 @@ ENDLESS_BATCH_SECONDS = 10 * 365 * 86_400
 BACKLOG_BATCH_SECONDS = 300
 """In a backlog, markers are answered late. Spark's commits then limit what a crash repeats."""
 
-_LOCAL_MASTER = re.compile(r"local(\[.*\])?")
 _SPARK_SETTINGS: dict[str, str | int | float | bool | None] = {
     # No query reuses another's consumers. By default those of the last five minutes' generations stay connected.
     "spark.kafka.consumer.cache.timeout": "5s",
@@ -211,7 +212,11 @@ def start_query(
 
 
 def prepare_query(
-    spark: SparkSession, settings: Settings, plan: QueryPlan, hooks: Hooks | None = None
+    spark: SparkSession,
+    settings: Settings,
+    plan: QueryPlan,
+    hooks: Hooks | None = None,
+    keep: Keep = uncounted,
 ) -> PreparedQuery:
     """Build a generation's query, without starting it."""
     generation = plan.generation
@@ -223,13 +228,18 @@ def prepare_query(
         offsets=generation.starts,
     )
     skipped = None
-    is_local = _LOCAL_MASTER.fullmatch(spark.sparkContext.master or "")
-    if is_local and settings.rollover_seconds is not None and plan.source_ends:
+    if is_local(spark) and settings.rollover_seconds is not None and plan.source_ends:
         skipped = SkippedOffsets(spark, len(plan.source_ends))
         publishes = skipped.drop_skipped(publishes)
+    # The routes to a missing downlink, as in a restored cluster, are those of offline clients, who miss nothing.
+    missing = {
+        name
+        for name in plan.skipped.difference(generation.paused)
+        if not name.startswith(settings.topics.downlink_prefix)
+    }
     records = route(
         publishes=drop_old_markers(publishes, plan.source_ends or {}),
-        routes=_read_routes(spark, settings, plan),
+        routes=_read_routes(spark, settings, plan, missing),
         shapes=sorted(plan.shapes, key=lambda shape: shape.text),
         topics=settings.topics,
         generation=generation.number,
@@ -241,6 +251,8 @@ def prepare_query(
             settings.kafka, settings.topics, hooks.kafka_topics if hooks else (), plan.exact_guard
         ),
         fences_from=plan.source_ends,
+        missing=missing,
+        keep=keep,
     )
     checkpoint = plan.checkpoint or Path(
         settings.checkpoint or SparkFiles.getRootDirectory(), str(generation.number)
@@ -261,10 +273,12 @@ def prepare_query(
     return PreparedQuery(writer.start, skipped.advance if skipped else None)
 
 
-def _read_routes(spark: SparkSession, settings: Settings, plan: QueryPlan) -> DataFrame:
+def _read_routes(
+    spark: SparkSession, settings: Settings, plan: QueryPlan, skipped: Collection[str] = ()
+) -> DataFrame:
     has_one_batch = settings.rollover_seconds is not None and not plan.has_backlog
     if has_one_batch and plan.has_small_table:
-        table = read_table(settings.kafka, settings.topics, settings.snapshot_dir, plan.shapes)
+        table = read_table(settings.kafka, settings.topics, settings.snapshot_dir, plan.shapes, skipped)
         return spark.createDataFrame(table)
     register_sources(spark)
     return (
@@ -274,6 +288,7 @@ def _read_routes(spark: SparkSession, settings: Settings, plan: QueryPlan) -> Da
         .option("topic_prefix", settings.topics.prefix)
         .option("snapshot_dir", str(settings.snapshot_dir))
         .option("shapes", join_shapes(plan.shapes))
+        .option("skipped", " ".join(skipped))
         .load()
     )
 
@@ -287,11 +302,15 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
     def keep_warm(plan: QueryPlan) -> None:
         _read_routes(spark, settings, plan).write.format("noop").mode("append").save()
 
+    drops = DropCounts(spark) if is_local(spark) else None
+    keep = drops.keep if drops else uncounted
     is_contested = settings.trigger != "available-now"
     election = Election(is_contested=is_contested)
     heartbeats = Heartbeats(settings.kafka, settings.topics.router, election, is_alive)
     supervisor = Supervisor(
-        prepare=lambda plan: prepare_query(spark, settings, plan, hooks.for_plan(plan) if hooks else None),
+        prepare=lambda plan: prepare_query(
+            spark, settings, plan, hooks.for_plan(plan) if hooks else None, keep
+        ),
         started=lambda: _write_line(sys.stdout, STARTED),
         kafka=settings.kafka,
         topics=settings.topics,
@@ -305,6 +324,8 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         keep_warm=keep_warm,
         hooks=hooks,
     )
+    if drops:
+        supervisor.metrics.registry.register(drops)
     return supervisor
 
 

@@ -11,6 +11,7 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from contracts.kafka_topics import KafkaTopics
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from routing.transforms.candidates import explode_candidates
+from routing.transforms.drops import OVERSIZE, Keep, uncounted
 from routing.transforms.publishes import has_room, read_publishes
 from routing.transforms.routed import ReroutedRange, address_records
 from routing.transforms.targets import join_routes
@@ -49,6 +50,8 @@ def route(
     backlog: ReroutedRange | None = None,
     limits: SizeLimits = DEFAULT_LIMITS,
     fences_from: Mapping[int, int] | None = None,
+    missing: Collection[str] = (),
+    keep: Keep = uncounted,
 ) -> DataFrame:
     """Route messages to the nodes and persistent clients that subscribe to them.
 
@@ -65,22 +68,29 @@ def route(
         limits: Larger records are dropped.
         fences_from: The end offsets of `tbmq.msg.all`, read before `shapes` and `routes`. The query fails at a later
             fence that requires a newer table, so it must not start after these offsets. None ignores all fences.
+        missing: The part of `quarantine` whose messages are not routed later.
+        keep: Drops those messages, and the records that exceed Kafka's limits.
 
     Returns:
         topic, key, value, headers: what Spark's Kafka sink takes. One row for each (message, filter, target) whose kind
         takes the message's QoS, and for a probe one for each partition of the subscription table.
     """
+    keep_fitting = keep if exact_guard else uncounted  # until then, the limit is above any gateway's
     if hooks is None:
-        messages = read_publishes(publishes, exact_guard, limit=limits.routed)
+        messages = read_publishes(publishes, exact_guard, limit=limits.routed, keep=keep_fitting)
         targets = _targets(messages, routes, shapes, (), fences_from)
-        return address_records(targets, topics, generation, quarantine, backlog=backlog)
+        return address_records(
+            targets, topics, generation, quarantine, backlog=backlog, missing=missing, keep=keep
+        )
     hooked = hooks.publishes(publishes, exact_guard)
     if limits.routed < LARGEST_RECORD_BYTES:  # hooks apply only that limit
-        hooked = hooked.where(has_room(exact_guard, limits.routed))
+        hooked = keep_fitting(hooked, has_room(exact_guard, limits.routed), OVERSIZE)
     targets = _targets(hooked, routes, shapes, hooks.kafka_topics, fences_from)
     has_rules = hooks.makes_more if hasattr(hooks, "makes_more") else hooks.has_rules  # its earlier name
-    records = address_records(targets, topics, generation, quarantine, has_rules, hooks.kafka_topics, backlog)
-    return drop_oversize(records, limits.rule_topics)
+    records = address_records(
+        targets, topics, generation, quarantine, has_rules, hooks.kafka_topics, backlog, missing, keep
+    )
+    return drop_oversize(records, limits.rule_topics, keep_fitting)
 
 
 def _targets(

@@ -13,6 +13,7 @@ from contracts.record_sizes import FRAMING_BYTES
 from kafkaio import Kafka
 from kafkaio.record_limits import record_limits
 from routing.errors import RouteTableError
+from routing.transforms.drops import OVERSIZE, Keep, uncounted
 from sluicemq.columns.headers import header_bytes
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
 from sluicemq.kafka.errors import KafkaNotReadyError
@@ -50,9 +51,9 @@ def size_limits(
     return SizeLimits(found.pop(topics.persisted, MAX_ROUTED_RECORD_BYTES), found)
 
 
-def drop_oversize(records: DataFrame, limits: Mapping[str, int]) -> DataFrame:
+def drop_oversize(records: DataFrame, limits: Mapping[str, int], keep: Keep = uncounted) -> DataFrame:
     """Filter topic, key, value, headers by the limits of some topics; records for other topics stay."""
     size = F.octet_length("key") + F.octet_length("value") + header_bytes(F.col("headers")) + FRAMING_BYTES
     for topic, limit in limits.items():
-        records = records.where((F.col("topic") != topic) | (size <= limit))
+        records = keep(records, (F.col("topic") != topic) | (size <= limit), OVERSIZE)
     return records

@@ -37,7 +37,7 @@ VIEWS = {
 """The schema of each view."""
 SHAPES_SEPARATOR = ";"
 """Separates the entries of the option `shapes`."""
-_OPTIONS = ("view", "snapshot_dir", "shapes", "as_of", "assume", "incomplete", "start", "end")
+_OPTIONS = ("view", "snapshot_dir", "shapes", "skipped", "as_of", "assume", "incomplete", "start", "end")
 
 
 class MqttRoutes(DataSource):
@@ -51,6 +51,7 @@ class MqttRoutes(DataSource):
         view: `routes` (contracts.route_table), `subscriptions` or `changes` (sluicemq.formats.message_table).
         snapshot_dir: The local snapshot directory; by default under the system's temporary directory.
         shapes: The shapes that the query matches, joined by `;`; by default all.
+        skipped: Kafka topics, joined by spaces, whose routes stay even if they are missing.
         as_of: Fixes the table at a log position (sluicemq.formats.positions) instead of reading it live.
         assume: What-if changes (routing.routes.assumptions).
         incomplete: `allow` accepts a past table that compaction may have left incomplete, instead of failing.
@@ -89,6 +90,7 @@ class MqttRoutes(DataSource):
             self._topics,
             Path(self.options.get("snapshot_dir") or default_snapshot_dir()),
             None if (shapes := self.options.get("shapes")) is None else shapes.split(SHAPES_SEPARATOR),
+            self.options.get("skipped", "").split(),
         )
 
     def streamReader(self, schema: StructType) -> DataSourceStreamReader:  # noqa: N802 - Spark's name.
@@ -121,12 +123,18 @@ class MqttRoutesReader(DataSourceReader):
     """One reader for each partition of `tbmq.client.subscriptions`."""
 
     def __init__(
-        self, bootstrap: Kafka, topics: KafkaTopics, directory: Path, shapes: Collection[str] | None
+        self,
+        bootstrap: Kafka,
+        topics: KafkaTopics,
+        directory: Path,
+        shapes: Collection[str] | None,
+        skipped: Collection[str] = (),
     ) -> None:
         self._bootstrap = bootstrap
         self._topics = topics
         self._directory = directory
         self._shapes = shapes
+        self._skipped = skipped
 
     def partitions(self) -> list[InputPartition]:
         """One input partition per Kafka partition."""
@@ -140,7 +148,7 @@ class MqttRoutesReader(DataSourceReader):
         from routing.routes.partition import RoutePartition
 
         reading = RoutePartition(self._bootstrap, self._topics, int(partition.value), self._directory)
-        return reading.batches(self._shapes)
+        return reading.batches(self._shapes, self._skipped)
 
 
 def default_snapshot_dir() -> Path:

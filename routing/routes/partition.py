@@ -75,16 +75,19 @@ class RoutePartition:
         """The state up to the current end offset."""
         return self._read(self._source())
 
-    def batches(self, shapes: Collection[str] | None) -> Iterator[pa.RecordBatch]:
+    def batches(
+        self, shapes: Collection[str] | None, skipped: Collection[str] = ()
+    ) -> Iterator[pa.RecordBatch]:
         """The distinct routes and the row that answers probes, as `ROUTES_SCHEMA`.
 
         Args:
             shapes: The plan's shapes as text, or None for all. The reported version stops at the first row with
                 another shape.
+            skipped: Kafka topics that the query never writes to. Their routes stay even if they are missing.
         """
         source = self._source()
         now = self._read(source)
-        gone = self._missing_topics(now, source)
+        gone = self._missing_topics(now, source, skipped)
         version = now.offset
         if shapes is not None and not now.shapes <= set(shapes):
             uncovered = first_uncovered(now.state, shapes)
@@ -149,7 +152,9 @@ class RoutePartition:
             snapshots.save(self.directory, source, now)
         return now
 
-    def _missing_topics(self, now: Snapshot, source: Source) -> Callable[[pa.RecordBatch], pa.Array] | None:
+    def _missing_topics(
+        self, now: Snapshot, source: Source, skipped: Collection[str]
+    ) -> Callable[[pa.RecordBatch], pa.Array] | None:
         """A predicate for rows whose Kafka topic is missing and would block the router (I11); None if all exist."""
         began_at = time.monotonic()
         while True:
@@ -166,7 +171,7 @@ class RoutePartition:
             return None
         for log in missing & {self.topics.persisted, self.topics.shares}:
             _log.warning("%s is missing: create it with `sluicemq topics create`", log)
-        names = pa.array(sorted(missing), pa.string())
+        names = pa.array(sorted(missing.difference(skipped)), pa.string())
         return lambda rows: pc.is_in(destinations(rows, self.topics), value_set=names)
 
     def _rows(self, rows: pa.Table | pa.RecordBatch, version: int) -> pa.RecordBatch:

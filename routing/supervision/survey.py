@@ -52,12 +52,16 @@ def survey_table(bootstrap: Kafka, topics: KafkaTopics, snapshot_dir: Path) -> S
 
 
 def read_table(
-    bootstrap: Kafka, topics: KafkaTopics, snapshot_dir: Path, shapes: Collection[Shape]
+    bootstrap: Kafka,
+    topics: KafkaTopics,
+    snapshot_dir: Path,
+    shapes: Collection[Shape],
+    skipped: Collection[str] = (),
 ) -> pa.Table:
-    """The rows that `mqtt_routes` would give now to a query with these shapes. Raises as `survey_table` does."""
+    """The rows that `mqtt_routes` would give now to a query with these options. Raises as `survey_table` does."""
     texts = [shape.text for shape in shapes]
     return pa.Table.from_batches(
         batch
         for number in range(RouteLog(bootstrap, topics.subscriptions).partitions())
-        for batch in RoutePartition(bootstrap, topics, number, snapshot_dir).batches(texts)
+        for batch in RoutePartition(bootstrap, topics, number, snapshot_dir).batches(texts, skipped)
     )

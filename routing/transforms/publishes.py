@@ -8,6 +8,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.columns.headers import publisher_headers
+from routing.transforms.drops import OVERSIZE, Keep, uncounted
 from sluicemq.columns.headers import header_bytes, in_band_routes, known_headers
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
 from sluicemq.formats.topics import MAX_TOPIC_BYTES
@@ -21,6 +22,7 @@ def read_publishes(
     exact_guard: bool = False,
     kept: Sequence[str] = (),
     limit: int = MAX_ROUTED_RECORD_BYTES,
+    keep: Keep = uncounted,
 ) -> DataFrame:
     """Decode records: key, value, headers, partition, offset → topic, value, headers, partition, offset, hits.
 
@@ -33,6 +35,7 @@ def read_publishes(
             a record compressed by a third-party producer can be too large.
         kept: Source columns to pass through.
         limit: The largest record that the destination topics accept, in bytes.
+        keep: Drops the larger ones.
     """
     topic = F.col("key").cast("string")
     value = F.coalesce(F.col("value"), F.lit(b""))
@@ -46,7 +49,8 @@ def read_publishes(
             "offset",
             *kept,
         )
-        .where(is_topic & (F.octet_length("key") <= MAX_TOPIC_BYTES) & has_room(exact_guard, limit))
+        .where(is_topic & (F.octet_length("key") <= MAX_TOPIC_BYTES))
+        .transform(keep, has_room(exact_guard, limit), OVERSIZE)
         .select(
             topic.alias("topic"),
             "value",

@@ -14,7 +14,9 @@ from contracts.probe_record import PROBE_KIND
 from contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, SHARE
 from contracts.routed_record import RULE_STRIDE
 from routing.columns.headers import answer_headers, routed_headers
+from routing.transforms.drops import MISSING_TOPIC, Keep, uncounted
 from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import NODE_ID_PATTERN
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
 
@@ -36,6 +38,8 @@ def address_records(
     has_rules: bool = False,
     kafka_topics: Collection[str] = (),
     backlog: ReroutedRange | None = None,
+    missing: Collection[str] = (),
+    keep: Keep = uncounted,
 ) -> DataFrame:
     """Build the Kafka record for each target → topic, key, value, headers.
 
@@ -54,6 +58,8 @@ def address_records(
         has_rules: Whether rules derive messages, which have virtual source partitions.
         kafka_topics: External topics that rules write to, keyed by MQTT topic.
         backlog: Limits older messages to the Kafka topics that lack them.
+        missing: The part of `quarantine` whose messages are not routed later.
+        keep: Drops those messages.
     """
     answer = F.when(
         F.col("kind") == PROBE_KIND,
@@ -97,7 +103,11 @@ def address_records(
         ends = F.create_map(*(F.lit(value).cast("long") for pair in backlog.ends.items() for value in pair))
         is_new = F.col("offset") >= F.coalesce(ends[source.cast("long")], F.lit(0))
         is_possible &= is_new | destination.isin(*sorted(backlog.topics))
-    records = targets.where(is_possible).select(
+    targets = targets.where(is_possible)
+    if missing:
+        is_message = F.col("topic") != PROBE_KEY
+        targets = keep(targets, ~(is_message & destination.isin(*sorted(missing))), MISSING_TOPIC)
+    records = targets.select(
         destination.alias("topic"),
         # Keying by source partition keeps its records in one destination partition, in order (I4).
         key.when(is_share, shared).otherwise(source.cast("string")).alias("key"),
