@@ -63,18 +63,19 @@ class Changes:
         def is_queued() -> bool:
             return any(one and one.qos and not includes(one.floors, *position) for one in version.values())
 
-        undone, oldest = 0, None
+        undone, oldest, may_be_older = 0, None, True
         for count in sorted(set[int]().union(*earlier.values())):
             change = self._changes[-count]
+            has_qos_0 = any(one and not one.qos for one in version.values())
             if read is None:  # no persistent session subscribed at QoS 0 then
-                has_older_routes = any(one and not one.qos for one in version.values())
+                has_older_routes = may_be_older and has_qos_0
             else:
                 offsets = zip_longest(read, change.routes_version, fillvalue=0)
                 has_older_routes = any(has < needs for has, needs in offsets)
             if not (has_older_routes or change.end is None or includes(change.end, *position)):
                 break
             if is_queued() and not includes(change.start, *position):
-                oldest = undone
+                oldest, may_be_older = undone, may_be_older and has_qos_0
             version.update((one, before[count]) for one, before in earlier.items() if count in before)
             undone = count
         return undone if is_queued() else oldest

@@ -150,14 +150,17 @@ class SubscriptionHistory:
         for filter in self._before.matching(route.topic):
             for change, before in self._before.holders(filter).items():
                 undone[change][filter] = before
-        is_possible = True
+        is_possible, may_be_older = True, read is None
         for change in sorted(undone, key=attrgetter("number"), reverse=True):
             may_precede = _may_precede(change, route, read)
             # Without the header, it was published while no persistent session subscribed at QoS 0.
-            if not (may_precede or (read is None and _has_qos_0(version))):
+            if not (may_precede or (may_be_older and _has_qos_0(version))):
                 break
             if is_possible and not includes(change.start, route.partition, route.offset):
                 yield version
+                if not _has_qos_0(version):  # which explains the missing header, if it takes the message
+                    position = route.partition, route.offset
+                    may_be_older &= all(one.is_newer_than(*position) for one in version.values())
             version = {name: one for name, one in {**version, **undone[change]}.items() if one is not _ABSENT}
             is_possible = may_precede or any(one.qos for one in version.values())
         if is_possible:

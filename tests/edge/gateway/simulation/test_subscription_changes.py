@@ -77,7 +77,7 @@ async def random_run(seed):
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(80), pytest.param(range(80, 1_000), marks=pytest.mark.long)], ids=str
+    "seeds", [range(80), (1_095, 1_203), pytest.param(range(80, 1_000), marks=pytest.mark.long)], ids=str
 )
 def test_nothing_is_lost_repeated_or_reordered(seeds):
     for seed in seeds:
