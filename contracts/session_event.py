@@ -84,6 +84,8 @@ class SentValue:
     """By filter, the copy for a new subscription."""
     ahead: int = -1
     """A QoS 0 copy that the downlink had not reached."""
+    publisher: str = ""
+    """The client id of the latest of `copies`."""
 
 
 @dataclass(frozen=True, slots=True)

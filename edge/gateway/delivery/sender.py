@@ -169,7 +169,9 @@ class Sender:
             # packet id and ignore the next message with that id.
             self._uncertain_sent += 1
             dup = True
-        is_behind = bool(matching) and self._newest.is_behind(message, matching, retain=record.retain)
+        is_behind = bool(matching) and self._newest.is_behind(
+            message, matching, retain=record.retain, publisher=record.client_id
+        )
         if is_behind and not was_sent:  # a lost node has left it out too
             return None
         now = self._loop.time()

@@ -29,10 +29,11 @@ class _Sent:
     retained: int = -1
     """The newest live message that was published with RETAIN."""
     floors: dict[str, int] = field(default_factory=dict)
-    """By filter, the copy sent for a new subscription. Live messages up to here predate that subscription."""
+    """By filter, the copy sent for a new subscription. Its publisher's earlier messages predate that subscription."""
     at_ms: int = 0
     """When the latest of these was sent."""
     ahead: int = -1
+    publisher: str = ""
     """As in `SentValue`."""
 
 
@@ -41,7 +42,8 @@ class LastSent:
 
     def __init__(self, stored: Iterable[SentValue] = ()) -> None:
         self._sent = {
-            one.topic: _Sent(one.partition, one.live, dict(one.copies), one.at_ms) for one in stored
+            one.topic: _Sent(one.partition, one.live, dict(one.copies), one.at_ms, publisher=one.publisher)
+            for one in stored
         }
 
     def stored(self) -> tuple[SentValue, ...]:
@@ -49,7 +51,9 @@ class LastSent:
         values, room = [], _STORED_BYTES
         for topic, sent in reversed(self._sent.items()):
             copies = tuple(sent.floors.items())
-            value = SentValue(topic, sent.partition, sent.at_ms, sent.retained, copies, sent.ahead)
+            value = SentValue(
+                topic, sent.partition, sent.at_ms, sent.retained, copies, sent.ahead, sent.publisher
+            )
             if (room := room - len(ascii(value))) < 0:
                 break
             values.append(value)
@@ -66,7 +70,12 @@ class LastSent:
         self._sent = {topic: sent for topic, sent in self._sent.items() if sent.at_ms > oldest}
 
     def is_behind(
-        self, message: Message, filters: Mapping[str, Subscription], *, retain: bool = False
+        self,
+        message: Message,
+        filters: Mapping[str, Subscription],
+        *,
+        retain: bool = False,
+        publisher: str = "",
     ) -> bool:
         """Whether a message is outdated. If it is not, it is recorded as sent.
 
@@ -74,19 +83,22 @@ class LastSent:
             message: A live message, or a copy of a retained one.
             filters: The client's matching subscriptions. The message must be outdated for all of them.
             retain: Whether it was published with RETAIN.
+            publisher: Its client id.
         """
         if is_copy(message.source_partition):
-            return self._is_copy_behind(message, filters[message.filter])
+            return self._is_copy_behind(message, filters[message.filter], publisher)
         if not retain and message.topic not in self._sent:
             return False
         sent, offset = self._entry(message.topic, message.source_partition), message.source_offset
-        if all(offset <= sent.floors.get(filter, -1) for filter in filters):
+        # A slow publish can follow what others have published after the SUBACK.
+        must_precede = retain or publisher == sent.publisher
+        if must_precede and all(offset <= sent.floors.get(filter, -1) for filter in filters):
             return True
         if retain:
             sent.retained, sent.at_ms = max(sent.retained, offset), epoch_ms()
         return False
 
-    def _is_copy_behind(self, message: Message, subscription: Subscription) -> bool:
+    def _is_copy_behind(self, message: Message, subscription: Subscription, publisher: str) -> bool:
         copy = decode_copy(message.source_partition, message.source_offset, message.headers)
         may_race = copy.is_new and not subscription.is_newer_than(copy.partition, copy.offset)
         if not may_race and message.topic not in self._sent:
@@ -95,7 +107,7 @@ class LastSent:
         if max(sent.retained, sent.floors.get(message.filter, -1)) > copy.offset:
             return True
         if may_race:
-            sent.floors[message.filter], sent.at_ms = copy.offset, epoch_ms()
+            sent.floors[message.filter], sent.at_ms, sent.publisher = copy.offset, epoch_ms(), publisher
         # What the client received before it made this subscription does not replace the copy [MQTT-3.3.1-9].
         return may_race and sent.retained == copy.offset
 

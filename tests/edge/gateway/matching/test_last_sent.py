@@ -39,6 +39,15 @@ def test_only_newer_messages_follow_a_new_subscriptions_copy() -> None:
     assert sent(copy(5), live(4, "u")) == [5, 4]
 
 
+def test_a_late_copy_hides_no_message_of_another_publisher_that_it_does_not_replace() -> None:
+    first = LastSent()
+    assert not first.is_behind(copy(5), held("#"), publisher="slow")
+    for newest in (first, LastSent(first.stored())):
+        assert newest.is_behind(live(2), held("#"), publisher="slow")
+        assert not newest.is_behind(live(3), held("#"), publisher="other")
+        assert newest.is_behind(live(4), held("#"), publisher="other", retain=True)
+
+
 def test_an_existing_subscription_loses_no_live_message() -> None:
     assert sent(copy(5, b"again"), live(4), live(5), live(6)) == [5, 4, 5, 6]
     assert sent(live(5), copy(5, b"again")) == [5, 5]
