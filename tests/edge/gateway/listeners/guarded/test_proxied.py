@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
-import resource
+import os
 import socket
 import struct
 from ipaddress import IPv4Address
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from websockets.frames import Frame, Opcode
@@ -180,13 +182,11 @@ async def test_accepting_resumes_after_descriptor_exhaustion(
     monkeypatch.setattr(guarded_port, "_ERROR_PAUSE", 0.1)
     async with open_listeners(tcp_max_connections=10) as (fake_gateway, listeners):
         client = socket.socket()
-        allowed = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (1, allowed[1]))
-        try:
+        # A real limit would also fail `poll` in other threads, which ends that of the shared mock Kafka.
+        exhausted = OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+        with patch.object(socket.socket, "accept", side_effect=exhausted):
             client.connect(listeners.tcp)
             await eventually(lambda: len(caplog.records) == 2, "it has tried twice")
-        finally:
-            resource.setrlimit(resource.RLIMIT_NOFILE, allowed)
         assert "cannot accept connections: Too many open files" in caplog.text
         _, writer = await asyncio.open_connection(sock=client)
         writer.write(connect_packet("c") + write_packet(Publish("t", b""), V5))
