@@ -38,7 +38,7 @@ class Limited(Harness):
     def accepted(self, connection: Connection) -> None:
         self.rates.accepted(connection)
         connection.feed = SimpleNamespace(
-            pump=lambda: self.woken.append(connection), completed=lambda _: None
+            pump=lambda: self.woken.append(connection), completed=lambda _: None, progress=lambda: None
         )
 
     def resume(self, connection: Connection, *rest: Any) -> None:
