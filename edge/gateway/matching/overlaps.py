@@ -32,6 +32,8 @@ def together(
 ) -> MergedSubscription | None:
     """Merge a client's subscriptions that match a message.
 
+    One that is newer than the message only adds its QoS: the client may have lowered the others since, relying on it.
+
     Args:
         matching: The subscriptions.
         partition: The message's partition of `tbmq.msg.all`.
@@ -41,15 +43,18 @@ def together(
     Returns:
         None if each is newer than the message, or excludes it by No Local.
     """
-    qos, as_published, identifiers = -1, False, []
+    is_wanted, qos, as_published, identifiers = False, 0, False, []
     for one in matching:
-        if (is_own and one.no_local) or one.is_newer_than(partition, offset):  # [MQTT-3.8.3-3]
+        if is_own and one.no_local:  # [MQTT-3.8.3-3]
             continue
         qos = max(qos, one.qos)
+        if one.is_newer_than(partition, offset):
+            continue
+        is_wanted = True
         as_published |= one.retain_as_published
         if one.subscription_id is not None:
             identifiers.append(one.subscription_id)
-    if qos < 0:
+    if not is_wanted:
         return None
     return MergedSubscription(_MERGED[qos][as_published], tuple(identifiers))
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import functools
+from itertools import pairwise
 from random import Random
 
 import pytest
@@ -117,6 +118,39 @@ async def racing_run(seed):
 def test_retained_values_stay_in_order_across_reconnects():
     for seed in range(80):
         assert racing_run(seed) == [], f"seed {seed}"
+
+
+@simulated
+async def alternating_run(seed):
+    """Each client adds a filter at QoS 2 before it lowers the previous one, so that one always has that QoS."""
+    chance = Random(seed)
+    cluster = Cluster(chance, CONFIG)
+    clients = [connect(name, cluster, chance, 10) for name in CLIENTS]
+
+    async def alternate(client):
+        for old, new in pairwise(FILTERS):
+            for filter, qos in ((new, 2), (old, 0)):
+                client.change(filter, qos, 2)
+                await answered(client)
+
+    await settle()
+    for client in clients:
+        client.change(FILTERS[0], 2, 2)
+    await settle()
+    changing = asyncio.gather(*map(alternate, clients))
+    for _ in range(20):
+        cluster.publish("a/b", 2)
+        cluster.roll_over()
+        await asyncio.sleep(chance.uniform(0, 0.2))
+    await changing
+    await settle()
+    sessions = [client.sessions[0] for client in clients]
+    return {(kind, one.name) for one in sessions for kind, _ in violations(one, cluster.published, 0)}
+
+
+def test_filters_may_take_turns_at_keeping_the_qos_up():
+    for seed in range(20):
+        assert not alternating_run(seed), f"seed {seed}"
 
 
 async def slow_client(name, **settings):

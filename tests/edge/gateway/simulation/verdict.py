@@ -1,6 +1,6 @@
 """What one session must have received, if nothing has failed (I19)."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 
 from sluicemq.formats.topics import matches
@@ -61,6 +61,11 @@ class History:
         levels = self.levels(message.topic, message.sent_at, end).values()
         return min(message.qos, max((min(one) for one in levels if None not in one), default=0))
 
+    def least_combined_qos(self, message, end):
+        """As `least_qos`, but filters may take turns at keeping the QoS up [MQTT-3.3.4-2]."""
+        times = [one.asked_at for one in self.changes if message.sent_at < one.asked_at <= end]
+        return min(self.least_qos(replace(message, sent_at=at), at) for at in (message.sent_at, *times))
+
     def stays_connected(self, start, end=inf):
         return all(back_at < start or left_at > end for left_at, back_at in self.outages)
 
@@ -90,7 +95,7 @@ def _live(history, message):
     if not all(one.dup and one.qos == first.qos == 1 for one in repeats):
         yield "repeated", arrivals
     levels = set().union(*history.levels(message.topic, message.sent_at, first.at).values()) - {None}
-    if not history.least_qos(message, first.at) <= first.qos <= max(levels, default=-1):
+    if not history.least_combined_qos(message, first.at) <= first.qos <= max(levels, default=-1):
         yield "wrong QoS", first
 
 
