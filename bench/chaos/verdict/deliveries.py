@@ -101,7 +101,7 @@ def _check_absent(
     due_at = next((one.at for one in later if one.qos), NEVER)
     may_be_qos_0 = 0 in reception.levels(sent_at, due_at)
     if may_be_qos_0 and later:
-        due_at = later[0].at + _OVERTAKING
+        due_at = _released_at(session, later[0].at) + _OVERTAKING
     if held_until < due_at:
         return
     lasting = [one for one in session.connections if one.accepted_at < sent_at and due_at <= one.ended_at]
@@ -112,6 +112,15 @@ def _check_absent(
     else:
         receiver = session.receiver(later[0]) if later else session.client
         yield case.violated(f"{message.described} is missing for {receiver}", due_at)
+
+
+def _released_at(session: Session, at: float) -> float:
+    """The end of the SUBSCRIBE that is open at a time, if any. QoS 0 waits for its retained messages."""
+    for change in session.changes:
+        if change.qos is not None and change.sent_at <= at < change.acknowledged_at:
+            ends = (one.ended_at for one in session.connections if one.ended_at >= change.sent_at)
+            at = max(at, min(change.acknowledged_at, *ends, NEVER))
+    return at
 
 
 def _check_duplicates(history: History, reception: Reception, kind: str) -> Iterator[Case]:

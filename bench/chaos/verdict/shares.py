@@ -132,8 +132,8 @@ def _check_offline(
     abandoned = [one for one in member.connections if one.end == ABANDONED]
     for left, back in pairwise(member.connections):
         gone_at = max(one.closed_at for one in (left, *abandoned) if one.opened_at <= left.opened_at)
-        # The session's owner returns the messages, and a CONNECT shows how busy it is.
-        returned_at = gone_at + _RETURNING + 2 * (back.accepted_at - back.opened_at)
+        # The node tells the session's owner, which returns the messages. Their CONNECTs show how busy they are.
+        returned_at = gone_at + _RETURNING + 2 * max(one.accepted_at - one.opened_at for one in (left, back))
         served = [
             message
             for message, first in firsts
@@ -141,7 +141,7 @@ def _check_offline(
             and first.arrival.at < back.opened_at
             and first.member.is_persistent
         ]
-        if not served or left.accepted_at == NEVER:
+        if not served:
             continue
         # After that, another member may have passed on what it had not been sent.
         until = min((at for at in departures if at > left.closed_at), default=NEVER)

@@ -223,6 +223,18 @@ class TestChangingFilters:
         client.leave(leaves_at).connect(460).receive(3, 4, qos=1)
         assert run.found() == [(LOSS, 1)] * is_required
 
+    @pytest.mark.parametrize(("takes", "is_required"), [(200, True), (247, False), (NEVER, False)])
+    def test_qos_0_may_wait_for_an_open_subscribe(self, takes, is_required):
+        run = Run()
+        client = run.client(qos=0).receive(0).change("#", 1, 201.5, takes).receive(2, qos=1)
+        client.leave(450).connect(460).receive(3, 4, qos=1)
+        assert run.found() == [(LOSS, 1)] * is_required
+
+    def test_filters_may_take_turns_at_keeping_the_qos_up(self):
+        run = Run()
+        run.client(qos=1).receive(0, 1, 2, 3).change("#", 1, 510).change("t", 0, 520).receive(4, qos=0)
+        assert run.found() == [(SUBSCRIPTIONS, 4)]
+
     @pytest.mark.parametrize(("qos", "found"), [(0, []), (1, [(SUBSCRIPTIONS, 1)]), (2, [])])
     def test_a_message_in_transit_has_the_old_or_the_new_qos(self, qos, found):
         run = Run(2)
@@ -302,7 +314,7 @@ class TestShareGroups:
             run.fail(GATEWAY, lost_node, 200)
         assert run.found() == ([] if is_excused else [(LOSS, 1)])
 
-    @pytest.mark.parametrize("cause", [None, "was sent", "lost node", "passed on"])
+    @pytest.mark.parametrize("cause", [None, "was sent", "lost node", "passed on", "slow node"])
     def test_an_offline_member_keeps_no_unsent_message(self, cause):
         run = Run(2)
         online = run.client(GROUP).receive(1, 2, 3, 4)
@@ -310,6 +322,8 @@ class TestShareGroups:
         run.fail(EDGE, "edge1" if cause == "lost node" else "edge2", 104)
         if cause == "passed on":
             online.leave(550)
+        elif cause == "slow node":
+            run.history.sessions[1].connections[0].opened_at = -200
         assert run.found() == ([] if cause else [(LOSS, 0)])
 
 
