@@ -1,4 +1,4 @@
-# The pod template of the router's driver in cluster mode (docs/deploy.md).
+# The pod template of the router's driver in cluster mode (docs/containers.md).
 apiVersion: v1
 kind: Pod
 metadata:
