@@ -22,7 +22,7 @@ from tests.conformance.collection import ALL_TESTS
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.roles import edge_count, placements_of
 from tests.sharing import GroupScheduling, ends_named_group, in_start_order
-from tests.suites import QUICK, SUITES, has_no_quick_test, suite_of
+from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
 
 # No deadlines: they would measure the machine's load. Every run tries the same examples, unless
 # --hypothesis-profile=explore asks for random ones.
@@ -149,9 +149,9 @@ def pytest_ignore_collect(collection_path, config):
 def pytest_collection_modifyitems(config, items):
     """Select the suites, and put the slowest groups first."""
     config.stash[ALL_TESTS] = list(items)
-    if suites := config.getoption("--suite"):
-        config.hook.pytest_deselected(items=[item for item in items if suite_of(item) not in suites])
-        items[:] = [item for item in items if suite_of(item) in suites]
+    suites = config.getoption("--suite") or set(SUITES) - {HOSTS}
+    config.hook.pytest_deselected(items=[item for item in items if suite_of(item) not in suites])
+    items[:] = [item for item in items if suite_of(item) in suites]
     if config.getoption("--reruns", None):  # It applies only to system tests.
         for item in items:
             if suite_of(item) != "system":

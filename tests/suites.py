@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 
 QUICK = "quick"
-SUITES = (QUICK, "integration", "system", "long")
+HOSTS = "hosts"
+"""Needs root and changes namespaces, so it runs only when `--suite` names it."""
+SUITES = (QUICK, "integration", "system", "long", HOSTS)
 """If a test has several marks, such as its module's and its own, the last of these counts."""
 
 _MODULE_MARK = re.compile(rf"^pytestmark = \[?\s*pytest\.mark\.({'|'.join(SUITES)})\b", re.MULTILINE)
