@@ -66,8 +66,8 @@ def root(tmp_path: Path) -> Path:
     shutil.copytree(FOLDER, units, ignore=shutil.ignore_patterns("*.env"))
     for target in TARGETS:
         (units / f"{target}.target").write_text("[Unit]\nDescription=of systemd\n")
-    for path in UNITS:
-        program = tmp_path / shlex.split(values(path, "ExecStart")[0])[0].lstrip("/")
+    for command in (value for path in UNITS for _, name, value in settings(path) if name.startswith("Exec")):
+        program = tmp_path / shlex.split(command)[0].lstrip("+/")
         program.parent.mkdir(parents=True, exist_ok=True)
         program.touch(0o755)
     return tmp_path
@@ -134,3 +134,29 @@ def test_each_unit_has_its_own_loopback_metrics_port() -> None:
     assert all(address.startswith("127.0.0.1:") for address in addresses), "it tells anybody who reaches it"
     taken = {*gateway_ports().values(), admin_port()}
     assert not {int(address.rpartition(":")[2]) for address in addresses} & taken
+
+
+def test_no_unit_hides_what_the_process_metrics_read():
+    assert [path.name for path in (HARDENING, *UNITS) if "pid" in values(path, "ProcSubset")] == []
+
+
+@pytest.mark.parametrize("unit", ["sluicemq-gateway", "sluicemq-edge"])
+def test_a_reload_renews_private_copies_of_the_tls_files(unit, tmp_path):
+    path, names = FOLDER / f"{unit}.service", {"tls.crt", "tls.key", "tls.ca", "tls.crl"}
+
+    def moved(setting):
+        [value] = values(path, setting)
+        return re.sub("/(run|etc/sluicemq)/", f"{tmp_path}/", value.lstrip("+-").replace("%N", unit))
+
+    copies = Path(moved("BindReadOnlyPaths").partition(":")[0])
+    seen_as = values(path, "BindReadOnlyPaths")[0].partition(":")[2]
+    assert environment_of(path)["LISTENER_SSL_PEM_KEY"] == f"{seen_as}/tls.key"
+    for step in ("ExecStartPre", "ExecReload"):
+        for name in (*names, "admin.env"):
+            (tmp_path / name).write_text(step)
+        subprocess.run(shlex.split(moved(step)), check=True, umask=0o077)
+        assert {file.name: file.read_text() for file in copies.iterdir()} == dict.fromkeys(names, step)
+        modes = [one.stat().st_mode & 0o777 for one in (copies.parent, copies, copies / "tls.key")]
+        assert modes == [0o700, 0o755, 0o444]
+    subprocess.run(shlex.split(moved("ExecStopPost")), check=True)
+    assert not list(copies.iterdir())
