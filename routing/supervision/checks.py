@@ -11,9 +11,11 @@ from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Check, Failure
 
 REPORT_SECONDS = 30.0
-"""A shorter delay, as in a start or a leader election, stays out of the state record."""
+"""A shorter delay, as in a leader election, stays out of the state record."""
 REPORT_ROLLOVERS = 3
 """So do fewer consecutive failed rollovers."""
+REPORT_START_SECONDS = 300.0
+"""So does a shorter start: a new JVM waits for executors, compiles its plan and loads the route table."""
 HEARTBEAT_SECONDS = 5.0
 """A standby without a heartbeat for this long could not take over."""
 _TOPICS_SHOWN = 5
@@ -46,9 +48,9 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         if supervisor.stats.state == STANDBY:
             return _standby_failure(supervisor)
         failure = watchdog.routing
-        is_sustained = failure is not None and time.time() - (failure.since or 0.0) >= round_trip(
-            supervisor.kafka
-        ).limit(REPORT_SECONDS)
+        is_starting = not watchdog.has_started and not supervisor.stats.restarts
+        limit = round_trip(supervisor.kafka).limit(REPORT_START_SECONDS if is_starting else REPORT_SECONDS)
+        is_sustained = failure is not None and time.time() - (failure.since or 0.0) >= limit
         return watchdog.stalled or (failure if is_sustained else None)
 
     def targets() -> Failure | None:

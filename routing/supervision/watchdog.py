@@ -69,6 +69,8 @@ class Watchdog:
         """Why the last marker did not come through."""
         self.stalled: Failure | None = None
         """Set from a stall until the router writes again."""
+        self.has_started = False
+        """Whether a marker has ever come through, or the router has become a standby."""
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
@@ -85,6 +87,7 @@ class Watchdog:
         """Send one round of markers, and act on the result."""
         supervisor = self._supervisor
         if supervisor.stats.state == STANDBY:
+            self.has_started = True
             self.routing = self.stalled = self._output = None
         else:
             self._check_routing()
@@ -141,6 +144,7 @@ class Watchdog:
             self._abort(f"its watchdog failed: {error!r}")
 
     def _answered(self) -> None:
+        self.has_started = True
         self.routing = self.stalled = self._output = None
         if self._starting_since is not None:
             # A new batch reloads the table, which can take as long as the start did.

@@ -2,6 +2,7 @@
 
 import itertools
 import time
+from dataclasses import replace
 from unittest.mock import MagicMock
 
 import pytest
@@ -143,3 +144,21 @@ def test_a_slow_kafka_extends_the_limits(router, monkeypatch):
     assert (router.supervisor.election.is_stuck, router.supervisor.stall) == (False, None)
     router.run(START_SECONDS)
     assert router.supervisor.stall
+
+
+@pytest.mark.parametrize(
+    ("before", "seconds", "reported"),
+    [("start", 120, []), ("start", 400, ["routing"])]
+    + [(before, 120, ["routing"]) for before in ("routed", "standby", "failure")],
+)
+def test_only_a_starting_router_has_minutes_before_it_is_shown_as_failing(router, before, seconds, reported):
+    router.watchdog, stats = Watchdog(router.supervisor, router.exits.append), router.supervisor.stats
+    if before == "standby":
+        stats.enter(STANDBY)
+    elif before == "failure":
+        stats.query_ended("no memory")
+    router.run(1, answers=before == "routed")
+    stats.activated(took_over=False)
+    router.run(1)
+    router.watchdog.routing = replace(router.watchdog.routing, since=time.time() - seconds)
+    assert router.failing() == ([], ["routing"], reported)
