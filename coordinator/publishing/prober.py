@@ -21,6 +21,7 @@ log = logging.getLogger(__name__)
 
 _IDLE = 10  # intervals between probes while there is no route to prune
 _UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
+_WARN_SECONDS = 60.0  # between warnings while it stays down
 
 
 class RoutePruner:
@@ -87,6 +88,7 @@ class Prober:
         self._sequence = 0
         self._last_offsets: dict[int, int] = {}
         self._skipped = 0
+        self._warned_at: float | None = None
         self._latency_listeners: list[Callable[[float], None]] = []
 
     def on_latency(self, listener: Callable[[float], None]) -> None:
@@ -146,8 +148,8 @@ class Prober:
     def _send(self) -> None:
         self._sequence += 1
         outstanding = self._view.outstanding
-        if outstanding and outstanding % _UNRESPONSIVE == 0:
-            log.warning("the router has not answered the last %d probes: messages wait in Kafka", outstanding)
+        if outstanding >= _UNRESPONSIVE:
+            self._warn()
         if outstanding > _UNRESPONSIVE and self._appender.pending:
             return  # Kafka stalls; more probes would only lengthen its queue
         headers = probe_record.encode_headers(self._node, self._sequence)
@@ -160,6 +162,14 @@ class Prober:
                 )
             except BufferError:
                 return  # Kafka stalls; the next probe replaces this one
+
+    def _warn(self) -> None:
+        now = self._loop.time()
+        if self._warned_at is None or now - self._warned_at >= _WARN_SECONDS:
+            self._warned_at = now
+            log.warning(
+                "the router has not answered a probe for %.0f s: messages wait in Kafka", self.waiting_for
+            )
 
     def _written(self, earlier_offset: int, error: KafkaError | None, message: Message) -> None:
         """Handle a probe's delivery report. Raising here stops the appender, and with it the gateway (I16)."""
