@@ -24,6 +24,7 @@ _FAILURE = re.compile(
 )
 _CIRCUMSTANCES = re.compile(r" \(after \d.*$|, \d+ identical error\(s\) suppressed.*$", re.DOTALL)
 _CONNECT = re.compile(r"^Connect to \S+ failed: ")
+_FENCED = re.compile(r"fenced|old epoch", re.IGNORECASE)
 
 
 class KafkaLog:
@@ -48,6 +49,8 @@ class KafkaLog:
         text = _THREAD.sub("", text)
         if facility == "ERROR" and text.endswith("brokers are down"):
             return  # each broker's failure is already logged
+        if facility in ("FATAL", "TXNERR") and _FENCED.search(text):
+            level = logging.DEBUG  # usual when a partition changes owner; the caller gets an exception
         if facility == "FAIL" and (failed := _FAILURE.match(text)):
             level = logging.WARNING  # the client retries, so no data is lost
             cause = _CONNECT.sub("", _CIRCUMSTANCES.sub("", failed["cause"]))
@@ -71,5 +74,5 @@ class KafkaLog:
 
 LOGGED: dict[str, Any] = {"logger": KafkaLog(), "log_level": 6}
 """Settings for a client that is polled regularly."""
-QUIET: dict[str, str | int | float | bool] = {"log_level": 2}
-"""Settings for other clients: only fatal errors are written, to standard error."""
+QUIET: dict[str, Any] = LOGGED | {"log_level": 2}
+"""Settings for other clients: only fatal errors, which are too few to pile up until a poll or flush."""

@@ -136,8 +136,6 @@ def run_sinks(
     if len(sinks) > 1:
         for handler in logging.getLogger().handlers:
             handler.addFilter(_add_sink_name)
-    # Alembic logs at INFO even when there is nothing to migrate.
-    logging.getLogger("alembic").setLevel(logging.WARNING)
     # The supervisor logs batch failures; Py4J would add a Python traceback.
     logging.getLogger("py4j").setLevel(logging.CRITICAL)
     started = _Started(len(sinks))

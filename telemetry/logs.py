@@ -20,6 +20,8 @@ from telemetry.escaping import printable
 
 TEXT_FORMAT = "%(asctime)s %(levelname)s %(name)s %(message)s"
 LEVELS = ("debug", "info", "warning", "error")
+_VERBOSE_LIBRARIES = ("alembic", "kafka", "py4j")
+"""At INFO, these log every connection or check."""
 
 
 class LogFormat(StrEnum):
@@ -70,4 +72,11 @@ def configure_logs(format: LogFormat, level: str, **about: str) -> None:
     """
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter(format, **about))
+    handler.setLevel(level.upper())  # the root logger's level does not apply to a logger that has its own
+    if handler.level > logging.DEBUG:
+        handler.addFilter(_is_for_operators)
     logging.basicConfig(level=level.upper(), handlers=[handler], force=True)
+
+
+def _is_for_operators(record: logging.LogRecord) -> bool:
+    return record.levelno >= logging.WARNING or record.name.partition(".")[0] not in _VERBOSE_LIBRARIES

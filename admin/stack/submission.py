@@ -91,6 +91,8 @@ def build_submission(job: Job, words: Sequence[str]) -> Submission:
 
     # The connector comes from the cache or from SPARK_HOME, so a start resolves nothing over the network.
     defaults = {"spark.master": master, "spark.jars.packages": cluster.get("spark.jars.packages", "")}
+    # A job can set the level only once Spark has started, and logged dozens of lines.
+    defaults["spark.log.level"] = cluster.get("spark.log.level", "WARN")
     defaults |= _java_options(cluster, given)
     if master.startswith("spark://"):
         # Otherwise the first application takes every slot of a standalone cluster.

@@ -5,12 +5,16 @@ from __future__ import annotations
 import logging
 import socket
 from collections.abc import Callable
+from contextlib import closing
 
 import pytest
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
 from kafkaio.client_log import LOGGED, QUIET, SUPPRESS_SECONDS, KafkaLog
+from kafkaio.transactions import fencing_producer, transaction
+from tests.kafkaio.mock_cluster import MockCluster
 
+PRODUCE, END_TRANSACTION = 0, 26
 THREAD = "[thrd:k1:9092/bootstrap]: "
 REFUSED = "Connect to ipv4#10.0.0.7:9092 failed: Connection refused (after 3ms in state CONNECT)"
 
@@ -135,3 +139,23 @@ def test_timeouts_are_one_line_per_broker(lines):
     for request in ("Fetch", "Produce"):
         said(log, f"{THREAD}sasl_ssl://k1:9092/3: Timed out {request}Request in flight", "REQTMOUT")
     assert lines() == ["Requests to Kafka at k1:9092 timed out; retrying"]
+
+
+@pytest.mark.parametrize(
+    ("api_key", "code", "level"),
+    [
+        (PRODUCE, KafkaError.INVALID_PRODUCER_EPOCH, logging.DEBUG),
+        (END_TRANSACTION, KafkaError.PRODUCER_FENCED, logging.DEBUG),
+        (END_TRANSACTION, KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, logging.CRITICAL),
+    ],
+)
+def test_fatal_errors_are_logged_and_fencing_is_routine(api_key, code, level, caplog, capfd):
+    caplog.set_level(logging.DEBUG, "kafkaio.client_log")
+    with closing(MockCluster()) as cluster:
+        cluster.create("t")
+        producer = fencing_producer(cluster.bootstrap, "id")
+        cluster.fail_next(api_key, code)
+        with pytest.raises(KafkaException), transaction(producer, cluster.bootstrap) as opened:
+            opened.produce("t", b"value", b"key")
+    assert "|rdkafka#" not in capfd.readouterr().err
+    assert {one.levelno for one in caplog.records if "Fatal" in one.getMessage()} == {level}

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from telemetry.logs import LogFormat, formatter
+from telemetry.logs import LogFormat, configure_logs, formatter
 
 
 def record(message: str, *arguments: object, **extra: object) -> logging.LogRecord:
@@ -76,3 +76,28 @@ def test_a_traceback_is_escaped_and_indented():
     made.exc_info = (ValueError, ValueError(CLIENT_ID), None)
     _, *traceback = formatter(LogFormat.TEXT).format(made).split("\n")
     assert traceback == [r"  ValueError: é\x1b[2J\x9b\u2028\U000e0001", "  1970 ERROR forged"]
+
+
+@pytest.mark.parametrize(
+    ("level", "shown"),
+    [
+        ("debug", ["ours", "connected", "slow", "lost"]),
+        ("info", ["ours", "slow", "lost"]),
+        ("warning", ["slow", "lost"]),
+        ("error", ["lost"]),
+    ],
+)
+def test_a_library_with_its_own_level_follows_ours(level, shown, caplog, capsys):
+    library = logging.getLogger("kafka.net.connection")
+    with (
+        caplog.at_level("INFO"),
+        caplog.at_level("INFO", library.name),
+        pytest.MonkeyPatch.context() as patch,
+    ):
+        patch.setattr(logging.root, "handlers", [])
+        configure_logs(LogFormat.JSON, level)
+        logging.getLogger("kafkaio.test").info("ours")
+        library.info("connected")
+        library.warning("slow")
+        library.error("lost")
+    assert [json.loads(line)["message"] for line in capsys.readouterr().err.splitlines()] == shown

@@ -200,3 +200,10 @@ def test_the_settings_that_spark_passes_to_a_job(sluicemq, cluster_defaults):
         "spark.executor.minMemoryOverhead": "768m",
     }
     assert {name: settings.get(name) for name in expected} == expected
+
+
+def test_spark_logs_warnings_unless_a_level_is_chosen(printed, cluster_defaults):
+    assert printed("router").settings["spark.log.level"] == "WARN"
+    cluster_defaults("spark.log.level ERROR")
+    assert printed("router").settings["spark.log.level"] == "ERROR"
+    assert printed("router --conf spark.log.level=INFO").settings["spark.log.level"] == "INFO"
