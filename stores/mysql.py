@@ -10,6 +10,8 @@ from sqlalchemy import Connection, Engine, create_engine, exc, text
 from sqlalchemy.engine import URL
 
 _CONNECT_SECONDS = 5
+_READ_ONLY_ERRORS = (1290, 1792, 1836)
+"""ER_OPTION_PREVENTS_STATEMENT (`read_only`), ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION and ER_READ_ONLY_MODE."""
 _LOCK_NAME = "CONCAT('sluicemq-', :lock, '-', LEFT(SHA2(DATABASE(), 256), 32))"
 """Named locks are server-wide, and have at most 64 characters."""
 
@@ -39,7 +41,12 @@ def create(url: URL, socket_timeout: int, **options: Any) -> Engine:
         "write_timeout": socket_timeout,
         "init_command": "SET " + ", ".join(f"{name} = {value}" for name, value in session.items()),
     }
-    return create_engine(url, connect_args=arguments, pool_recycle=socket_timeout, **options)
+    return create_engine(url, connect_args=arguments, **options)
+
+
+def is_read_only(error: BaseException) -> bool:
+    """Whether the server has rejected a write because it is not the primary."""
+    return bool(error.args) and error.args[0] in _READ_ONLY_ERRORS
 
 
 @contextmanager

@@ -1,6 +1,7 @@
-"""A psycopg connection with a read timeout, which libpq lacks.
+"""PostgreSQL, through psycopg.
 
-TCP keepalives are not enough: the kernel of a frozen server or proxy keeps answering them.
+Behind a pooler such as PgBouncer, each transaction may run in another session, which other clients share. So nothing
+may outlive a transaction there: no setting, lock, cursor or prepared statement.
 """
 
 from __future__ import annotations
@@ -9,7 +10,10 @@ import time
 from typing import Any, TypeVar
 
 import psycopg
+from psycopg._preparing import Prepare
 from psycopg.abc import PQGen
+from sqlalchemy import Connection, Engine, create_engine, event
+from sqlalchemy.engine import URL
 
 T = TypeVar("T")
 
@@ -20,13 +24,18 @@ _NETWORK_DEFAULTS = {
     "keepalives_interval": 5,
     "keepalives_count": 3,
 }
-_SERVER_TIMEOUTS = """
-    SELECT set_config('lock_timeout', %s, false), set_config('idle_in_transaction_session_timeout', %s, false)
+# An abandoned attempt must not stay queued for a lock, nor a lost client keep its locks.
+_SET_TIMEOUTS = """
+    SELECT set_config('lock_timeout', %(lock)s, %(is_local)s),
+           set_config('idle_in_transaction_session_timeout', %(idle)s, %(is_local)s)
 """
 
 
 class TimedConnection(psycopg.Connection[Any]):
-    """Closes itself when the server does not respond."""
+    """Closes itself when the server does not respond; libpq has no read timeout.
+
+    TCP keepalives are not enough: the kernel of a frozen server or proxy keeps answering them.
+    """
 
     socket_timeout: float
     """Seconds without any traffic after which an operation fails."""
@@ -54,15 +63,73 @@ class TimedConnection(psycopg.Connection[Any]):
             return result
 
 
-def connect(socket_timeout: int, *arguments: Any, **parameters: Any) -> TimedConnection:
-    """Open a connection; all arguments but the first are those of `psycopg.connect`."""
-    connection = TimedConnection.connect(*arguments, **{**_NETWORK_DEFAULTS, **parameters})
-    connection.socket_timeout = socket_timeout
-    try:
-        # An abandoned attempt must not stay queued for a lock, nor a lost client keep its locks.
-        connection.execute(_SERVER_TIMEOUTS, (f"{socket_timeout}s", f"{2 * socket_timeout}s"))
-        connection.commit()
-    except psycopg.Error:
-        connection.close()
-        raise
-    return connection
+class _UnnamedStatementCursor(psycopg.Cursor[Any]):
+    """Where nothing may be prepared by name, `executemany` reuses the protocol's unnamed statement.
+
+    Parsing and planning for each row would double the time of a batch. psycopg has no public way to avoid that.
+    """
+
+    _parsed: object = None
+    """The unnamed statement's text and parameter types, during an `executemany`."""
+
+    def executemany(self, *arguments: Any, **options: Any) -> None:
+        try:
+            super().executemany(*arguments, **options)
+        finally:
+            self._parsed = None  # any other query replaces the unnamed statement
+
+    def _get_prepared(self, pgq: Any, prepare: bool | None = None) -> tuple[Prepare, bytes]:
+        if not prepare:  # only `executemany` asks for it
+            return super()._get_prepared(pgq, prepare)
+        previous, self._parsed = self._parsed, (pgq.query, pgq.types)
+        return Prepare.YES if previous == self._parsed else Prepare.SHOULD, b""
+
+
+def create(url: URL, socket_timeout: int, **options: Any) -> Engine:
+    """An engine whose operations fail after `socket_timeout` seconds of silence; `options` are `create_engine`'s.
+
+    Raises:
+        ValueError: The URL's `prepare_threshold` is invalid.
+    """
+    threshold = str(url.query.get("prepare_threshold", "")).lower()
+    if threshold not in ("", "none") and not threshold.isdecimal():
+        raise ValueError("prepare_threshold must be a whole number, or none")
+    engine = create_engine(url.difference_update_query(["prepare_threshold"]), **options)
+    timeouts = {"lock": f"{socket_timeout}s", "idle": f"{2 * socket_timeout}s"}
+
+    @event.listens_for(engine, "do_connect")
+    def connect(_dialect: Any, record: Any, arguments: Any, parameters: Any) -> TimedConnection:
+        connection = TimedConnection.connect(*arguments, **{**_NETWORK_DEFAULTS, **parameters})
+        connection.socket_timeout = socket_timeout
+        try:
+            record.info["has_pooler"] = _has_pooler(connection)
+            if record.info["has_pooler"]:
+                connection.prepare_threshold = None
+            else:
+                connection.execute(_SET_TIMEOUTS, {**timeouts, "is_local": False})
+            connection.commit()
+        except psycopg.Error:
+            connection.close()
+            raise
+        if threshold:
+            connection.prepare_threshold = None if threshold == "none" else int(threshold)
+        if connection.prepare_threshold is None:
+            connection.cursor_factory = _UnnamedStatementCursor
+        return connection
+
+    @event.listens_for(engine, "begin")
+    def begin(connection: Connection) -> None:
+        if connection.info["has_pooler"]:
+            connection.exec_driver_sql(_SET_TIMEOUTS, {**timeouts, "is_local": True})
+
+    return engine
+
+
+def is_read_only(error: BaseException) -> bool:
+    """Whether the server has rejected a write because it is not the primary."""
+    return isinstance(error, psycopg.errors.ReadOnlySqlTransaction)
+
+
+def _has_pooler(connection: TimedConnection) -> bool:
+    """A pooler makes up the process id that it announces at login, because it has to route cancel requests."""
+    return connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,)

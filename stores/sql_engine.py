@@ -16,7 +16,7 @@ from typing import Any
 from alembic import command
 from alembic.config import Config
 from sqlalchemy import Connection, Engine, create_engine, event, exc, make_url, text
-from sqlalchemy.engine import URL
+from sqlalchemy.engine import URL, ExceptionContext
 
 from stores import mysql
 from stores.errors import StoreUnavailableError, StoreUrlError
@@ -153,23 +153,30 @@ def server(url: URL, **options: Any) -> Engine:
 
     Raises:
         ModuleNotFoundError: The driver is not installed.
-        ValueError: The URL's `socket_timeout` is invalid.
+        ValueError: The URL's `socket_timeout` or `prepare_threshold` is invalid.
     """
     seconds = str(url.query.get("socket_timeout", _SOCKET_TIMEOUT))
     if not seconds.isdecimal() or not int(seconds):
         raise ValueError("socket_timeout must be a whole number of seconds, at least 1")
     url = url.difference_update_query(["socket_timeout"])
-    # Pre-ping, since a server restart breaks pooled connections.
-    options |= {"pool_pre_ping": True, "pool_timeout": _WAIT_SECONDS}
+    options |= {
+        "pool_pre_ping": True,  # a server restart breaks pooled connections
+        "pool_timeout": _WAIT_SECONDS,
+        # No error tells a reader that its server was demoted. This is also below our `wait_timeout` for MySQL.
+        "pool_recycle": int(seconds),
+    }
     if url.get_backend_name() == "mysql":
-        return mysql.create(url, int(seconds), **options)
-    from stores.postgresql import connect  # psycopg is optional
+        engine, is_read_only = mysql.create(url, int(seconds), **options), mysql.is_read_only
+    else:
+        from stores import postgresql  # psycopg is optional
 
-    engine = create_engine(url, **options)
+        engine, is_read_only = postgresql.create(url, int(seconds), **options), postgresql.is_read_only
 
-    @event.listens_for(engine, "do_connect")
-    def connect_timed(_dialect: Any, _record: Any, arguments: Any, parameters: Any) -> Any:
-        return connect(int(seconds), *arguments, **parameters)
+    @event.listens_for(engine, "handle_error")
+    def leave_replica(context: ExceptionContext) -> None:
+        """Replace all pooled connections, so that the next attempt finds the new primary."""
+        if is_read_only(context.original_exception):
+            context.is_disconnect = True
 
     return engine
 

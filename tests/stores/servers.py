@@ -116,9 +116,9 @@ class PostgresServer:
         self._folder = folder
         self._user = "nobody" if os.geteuid() == 0 else None  # PostgreSQL rejects to run as root.
 
-    def fresh(self) -> dict[str, Any]:
+    def fresh(self, name: str = "") -> dict[str, Any]:
         """A database of its own."""
-        name = f"test{next(_numbers)}"
+        name = name or f"test{next(_numbers)}"
         self._run("createdb", "--host", self._folder, "--username=postgres", name)
         return {"url": f"postgresql://postgres:{PASSWORD}@/{name}?host={self._folder}"}
 
@@ -134,6 +134,12 @@ class PostgresServer:
         """Stop the server."""
         if (self._folder / "postmaster.pid").exists():
             self._run("pg_ctl", "stop")
+
+    def demote(self) -> None:
+        """Restart as a standby."""
+        self.stop()
+        (self._folder / "standby.signal").touch()
+        self.start()
 
     def _run(self, program, *arguments):
         subprocess.run(
@@ -164,9 +170,9 @@ class MariaDbServer:
         self._folder, self._socket = folder, folder / "socket"
         self.process: subprocess.Popen[bytes] | None = None
 
-    def fresh(self) -> dict[str, Any]:
+    def fresh(self, name: str = "") -> dict[str, Any]:
         """A database of its own."""
-        name = f"test{next(_numbers)}"
+        name = name or f"test{next(_numbers)}"
         with pymysql.connect(unix_socket=str(self._socket), user="root") as connection:
             connection.query(f"CREATE DATABASE {name} CHARACTER SET latin1")
         return {"url": f"mysql://root@localhost/{name}?unix_socket={self._socket}"}
@@ -178,6 +184,11 @@ class MariaDbServer:
         options += ["--innodb-flush-log-at-trx-commit=0", "--debug-no-sync", "--log-error=server.log"]
         self.process = subprocess.Popen([self._program, "--no-defaults", *options])
         eventually(self._answers)
+
+    def demote(self) -> None:
+        """Reject the writes of new connections. `read_only` would not bind root, the only user."""
+        with pymysql.connect(unix_socket=str(self._socket), user="root") as connection:
+            connection.query("SET GLOBAL TRANSACTION READ ONLY")
 
     def _answers(self) -> bool:
         assert self.process.poll() is None, (self._folder / "server.log").read_text()
@@ -222,6 +233,41 @@ def running(kind: str) -> Iterator[StoreServer]:
     finally:
         server.stop()
         shutil.rmtree(root)
+
+
+@contextmanager
+def listening(command, port, **options):
+    """Run a server for the length of the block, which begins once its port on loopback is open."""
+
+    def accepts():
+        assert process.poll() is None, f"{command[0]} has exited"
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) == 0
+
+    with subprocess.Popen(command, **options) as process:
+        try:
+            eventually(accepts)
+            yield
+        finally:
+            process.kill()
+
+
+@contextmanager
+def pgbouncer(url, sessions):
+    """The URL of a `PostgresServer`'s database behind PgBouncer, whose transactions take turns on the sessions."""
+    program = shutil.which("pgbouncer") or shutil.which("/usr/sbin/pgbouncer")
+    if program is None:
+        pytest.skip("PgBouncer is not installed (Debian: apt-get install pgbouncer)")
+    port, (database, folder) = free_port(), url.partition("@/")[2].split("?host=")
+    config = Path(folder, "pgbouncer.ini")
+    config.write_text(
+        f"[databases]\n{database} = host={folder} user=postgres pool_size={sessions}\n"
+        f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
+        "auth_type = any\npool_mode = transaction\nserver_round_robin = 1\n"
+    )
+    config.chmod(0o644)
+    with listening([program, config], port, user="nobody" if os.geteuid() == 0 else None):
+        yield f"postgresql://postgres@127.0.0.1:{port}/{database}"
 
 
 def eventually(holds: Callable[[], bool]) -> None:

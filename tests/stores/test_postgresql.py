@@ -1,8 +1,9 @@
-"""PostgreSQL's limits: the size of an index entry, and peers that stop responding."""
+"""PostgreSQL's limits: the size of an index entry, peers that stop responding, and PgBouncer."""
 
 import os
 import random
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from importlib.resources import files
 
@@ -15,8 +16,9 @@ from sqlalchemy import create_engine, text
 from contracts.persisted_log import Repeats
 from stores import StoreUnavailableError, open_store, sql_engine
 from stores.messages import ArrivedMessage, MessageRange, MessageStore
+from tests.stores.databases import DATABASES
 from tests.stores.rows import acked, message, offsets, write
-from tests.stores.servers import running
+from tests.stores.servers import eventually, pgbouncer, running
 
 pytestmark = pytest.mark.integration
 
@@ -128,3 +130,64 @@ def test_a_database_that_is_not_utf8_is_reported(url):
         assert store.misconfiguration() is None
     with closing(open_store(f"{url}&dbname=latin")) as store:
         assert "LATIN1" in store.misconfiguration()
+
+
+LEFT_IN_SESSION = """
+    SELECT name FROM pg_settings WHERE source = 'session' UNION SELECT name FROM pg_prepared_statements
+    UNION SELECT name FROM pg_cursors WHERE is_holdable UNION SELECT mode FROM pg_locks WHERE locktype = 'advisory'
+"""
+
+
+@pytest.mark.parametrize("name", DATABASES)
+def test_a_database_works_behind_pgbouncer_and_leaves_nothing_in_its_sessions(url, name):
+    open_it, use = DATABASES[name]
+    with pgbouncer(url, sessions=2) as pooled, closing(open_it(pooled)) as database:
+        with ThreadPoolExecutor(4) as threads:
+            list(threads.map(lambda number: use(database, number), range(40)))
+        with psycopg.connect(pooled) as first, psycopg.connect(pooled) as second:
+            assert [one.execute(LEFT_IN_SESSION).fetchall() for one in (first, second)] == [[], []]
+
+
+def test_a_migration_behind_pgbouncer_waits_for_another(url):
+    with pgbouncer(url, sessions=2) as pooled, ThreadPoolExecutor() as threads:
+        with psycopg.connect(pooled, prepare_threshold=None) as other:
+            other.execute("SELECT pg_advisory_xact_lock(%s)", [sql_engine._MIGRATION_LOCK])
+            opening = threads.submit(open_store, pooled)
+            eventually(lambda: other.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchone())
+        with closing(opening.result()) as store:
+            assert offsets(store) == []
+
+
+def test_every_transaction_has_the_timeouts_and_prepares_only_where_it_can(url):
+    with pgbouncer(url, sessions=1) as pooled:
+        thresholds = {
+            url: 5,
+            f"{url}&prepare_threshold=None": None,
+            pooled: None,
+            f"{pooled}?prepare_threshold=9": 9,
+        }
+        for address, threshold in thresholds.items():
+            engine = sql_engine.server(sql_engine.parse_url(address))
+            for variant in (engine, sql_engine.reading(engine), sql_engine.writing(engine)):
+                with variant.connect() as connection:
+                    assert connection.scalar(text("SHOW lock_timeout")) == "30s"
+                    assert connection.scalar(text("SHOW idle_in_transaction_session_timeout")) == "1min"
+                    assert connection.connection.driver_connection.prepare_threshold == threshold
+            engine.dispose()
+
+
+def test_a_batch_behind_pgbouncer_may_mix_parameter_types_and_fail(url):
+    numbers = [1, 2, 2**20, 2**40, None, None, 3] * 300
+    insert, rows = text("INSERT INTO t VALUES (:n)"), [{"n": number} for number in numbers]
+    with pgbouncer(url, sessions=2) as pooled, closing(MessageStore(pooled)) as store:
+        with store._database.writing() as connection:
+            connection.execute(text("CREATE TABLE t (n bigint, id serial)"))
+        with (
+            pytest.raises(StoreUnavailableError, match="out of range"),
+            store._database.writing() as connection,
+        ):
+            connection.execute(insert, [*rows, {"n": 2**70}, *rows])
+        with store._database.writing() as connection:
+            for times in (1, 2):
+                assert connection.execute(insert, rows).rowcount == len(rows)
+                assert connection.scalars(text("SELECT n FROM t ORDER BY id")).all() == numbers * times
