@@ -18,7 +18,7 @@ FAILURES = (redis.RedisError, RedisClusterException, OSError)
 """Connection and command failures. RedisClusterException is not a subclass of RedisError."""
 
 _PORT, _SENTINEL_PORT = 6379, 26379
-_TLS_OPTIONS = ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile")
+_TLS_OPTIONS = ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile", "ssl_check_hostname")
 _SENTINEL_OPTIONS = ("sentinel_username", "sentinel_password")
 
 
@@ -66,13 +66,17 @@ def is_full(error: Exception) -> bool:
 def leave_replica(client: redis.Redis | RedisCluster, error: Exception) -> None:
     """Disconnect if the error shows that the server was demoted, so that the next request finds the new primary."""
     # By its text, because Redis 6.2 wraps the errors of a script. A cluster redirects its clients itself.
-    if isinstance(client, redis.Redis) and "read only replica" in str(error):
+    is_replica = "read only replica" in str(error) or "Link with MASTER is down" in str(error)
+    if isinstance(client, redis.Redis) and is_replica:
         client.connection_pool.disconnect(inuse_connections=False)
 
 
 def reason(error: Exception) -> str:
-    """The first line of the library's error message."""
-    return (str(error).splitlines() or [type(error).__name__])[0]
+    """The first line of the library's error message, with the remedy for a certificate that lacks an address."""
+    line = (str(error).splitlines() or [type(error).__name__])[0]
+    if "IP address mismatch" in line:
+        line += "; use host names in the URL and have the servers announce them (docs/persistence.md#redis-over-tls)"
+    return line
 
 
 def _settings() -> dict[str, Any]:
@@ -130,6 +134,12 @@ def _split_url(
     for name in options:
         if name not in known:
             raise StoreUrlError(f"unknown store URL option {name}: use one of {', '.join(known)}")
+    if "ssl_check_hostname" in options:
+        if not parts.scheme.startswith("rediss"):
+            raise StoreUrlError("ssl_check_hostname needs TLS: begin the store URL with rediss")
+        if (is_checked := options["ssl_check_hostname"].lower()) not in ("true", "false"):
+            raise StoreUrlError("invalid ssl_check_hostname in the store URL: use true or false")
+        options["ssl_check_hostname"] = is_checked == "true"
     if parts.scheme.startswith("rediss"):
         options["ssl"] = True
     login = {"username": unquote(user) or None, "password": unquote(password) or None}

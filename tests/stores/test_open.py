@@ -53,6 +53,9 @@ def test_no_password_is_shown(url: str, without: str) -> None:
         ("redis+cluster://a:1?colour=red", "option colour"),
         ("redis+sentinel://a:1", "end it with /service"),
         ("redis+sentinel://a:1/service/x", "end it with /service"),
+        ("rediss+cluster://127.0.0.1:1?ssl_check_hostname=flase", "use true or false"),
+        ("redis+cluster://127.0.0.1:1?ssl_check_hostname=true", "needs TLS"),
+        ("postgresql://127.0.0.1:1/db?prepare_threshold=x", "a whole number, or none"),
         ("sqlite://", r"needs a file: use a URL such as sqlite:///store\.db"),
         ("sqlite:////nowhere/at/all/store.db", "directory /nowhere/at/all does not exist"),
         ("postgresql://h:port/db", "invalid store URL"),
@@ -160,14 +163,16 @@ def test_threads_open_different_stores_at_once(tmp_path: Path) -> None:
             done.result(120)
 
 
-def test_a_connection_to_a_demoted_primary_is_replaced(monkeypatch):
+@pytest.mark.parametrize(("serves_stale_data", "error"), [("yes", "read only"), ("no", "MASTER is down")])
+def test_a_connection_to_a_demoted_primary_is_replaced(serves_stale_data, error, monkeypatch):
     """A managed service points its host name at the new primary, and the old one keeps its connections."""
     with running("redis") as old, running("redis") as new, closing(open_store(**old.fresh())) as store:
         with redis.Redis("127.0.0.1", old.port, password=PASSWORD) as admin:
+            admin.config_set("replica-serve-stale-data", serves_stale_data)
             admin.replicaof("127.0.0.1", new.port)
         resolve = socket.getaddrinfo
         monkeypatch.setattr(socket, "getaddrinfo", lambda host, _, *rest: resolve(host, new.port, *rest))
-        with pytest.raises(StoreUnavailableError, match="read only"):
+        with pytest.raises(StoreUnavailableError, match=error):
             write(store, message(0))
         write(store, message(0))
         assert offsets(store) == [0]

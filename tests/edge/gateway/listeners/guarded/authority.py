@@ -43,10 +43,18 @@ class Authority:
         self.root: Path = above.root if above else self.own.certificate
 
     def issue(
-        self, name: str, *, is_server: bool = False, password: str | None = None, days: int = 1
+        self,
+        name: str,
+        *,
+        is_server: bool = False,
+        password: str | None = None,
+        days: int = 1,
+        hosts: tuple[str, ...] = (),
     ) -> Issued:
-        """Issue one for a server on 127.0.0.1, or for a client; `days` says how long it is valid from now on."""
-        return self._issue(name, issuer=self.own, is_server=is_server, password=password, days=days)
+        """Issue one for a server on `hosts` or else 127.0.0.1, or for a client; it is valid for `days` from now on."""
+        return self._issue(
+            name, issuer=self.own, is_server=is_server, password=password, days=days, hosts=hosts
+        )
 
     def revocation_list(self, *revoked: Issued, days: int = 1) -> bytes:
         """In PEM; `days` says how long it is current from now on."""
@@ -61,7 +69,7 @@ class Authority:
 
     def _issue(
         self, name: str, issuer: Issued | None, *, is_authority: bool = False, is_server: bool = False,
-        password: str | None = None, days: int = 1,
+        password: str | None = None, days: int = 1, hosts: tuple[str, ...] = (),
     ) -> Issued:  # fmt: skip
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
@@ -81,7 +89,8 @@ class Authority:
             usage = ExtendedKeyUsageOID.SERVER_AUTH if is_server else ExtendedKeyUsageOID.CLIENT_AUTH
             builder = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
         if is_server:
-            alternatives = [x509.IPAddress(ipaddress.ip_address("127.0.0.1")), x509.DNSName("localhost")]
+            loopback = [x509.IPAddress(ipaddress.ip_address("127.0.0.1")), x509.DNSName("localhost")]
+            alternatives = [x509.DNSName(host) for host in hosts] or loopback
             builder = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
         certificate = builder.sign(issuer.private_key if issuer else key, _SHA256)
         return self._write(name, certificate, key, password, is_authority=is_authority)
