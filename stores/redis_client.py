@@ -20,6 +20,8 @@ FAILURES = (redis.RedisError, RedisClusterException, OSError)
 _PORT, _SENTINEL_PORT = 6379, 26379
 _TLS_OPTIONS = ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile", "ssl_check_hostname")
 _SENTINEL_OPTIONS = ("sentinel_username", "sentinel_password")
+_SENTINEL_TIMEOUTS = {"socket_timeout": 2, "socket_connect_timeout": 2}
+"""Seconds. A sentinel answers from memory, and the next one can answer instead."""
 
 
 def connect(url: str, shown_url: str) -> redis.Redis | RedisCluster:
@@ -79,13 +81,15 @@ def reason(error: Exception) -> str:
     return line
 
 
-def _settings() -> dict[str, Any]:
+def _settings(
+    retried: tuple[type[Exception], ...] = (redis.ConnectionError, redis.TimeoutError, TimeoutError),
+) -> dict[str, Any]:
     return {
         # Even a batch of large messages takes only seconds; after that, assume the server is down.
         "socket_timeout": 10,
         "socket_connect_timeout": 5,
         # Two quick retries replace pooled connections after a server restart. The caller handles longer outages.
-        "retry": Retry(ExponentialBackoff(cap=0.5, base=0.05), 2),
+        "retry": Retry(ExponentialBackoff(cap=0.5, base=0.05), 2, retried),
     }
 
 
@@ -99,9 +103,10 @@ def _master(url: str) -> redis.Redis | RedisCluster:
     if not service or not (database or "0").isdigit():
         raise StoreUrlError("invalid Sentinel URL: end it with /service or /service/database")
     own = {name.removeprefix("sentinel_"): options.pop(name) for name in _SENTINEL_OPTIONS if name in options}
-    settings = {**_settings(), **options}
+    # redis-py retries at the same address. After a timeout, only another sentinel or a newly named primary can help.
+    settings = {**_settings(retried=(redis.ConnectionError,)), **options}
     sentinels: Any = Sentinel  # untyped in redis-py
-    found = sentinels(hosts, sentinel_kwargs={**settings, **own}, **settings, **login)
+    found = sentinels(hosts, sentinel_kwargs={**settings, **_SENTINEL_TIMEOUTS, **own}, **settings, **login)
     master: redis.Redis = found.master_for(service, db=int(database or 0))
     return master
 

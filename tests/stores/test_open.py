@@ -20,6 +20,7 @@ from stores import Store, StoreUnavailableError, StoreUrlError, open_store
 from stores.historical import StatisticsStore
 from stores.messages import MessageStore
 from stores.open import shown
+from stores.redis_client import _master
 from stores.tables import METADATA
 from tests.stores.rows import message, offsets, write
 from tests.stores.servers import PASSWORD, POSTGRESQL, eventually, free_port, running
@@ -103,6 +104,26 @@ def test_the_master_is_found_by_sentinels(tmp_path: Path) -> None:
         finally:
             sentinel.terminate()
             sentinel.wait()
+
+
+def test_a_timeout_under_sentinel_is_not_retried_at_the_same_address(monkeypatch) -> None:
+    attempts = []
+
+    def time_out(connection):
+        attempts.append(connection.port)
+        raise TimeoutError
+
+    monkeypatch.setattr(redis.Connection, "_connect", time_out)
+    client = _master("redis+sentinel://127.0.0.1:1,127.0.0.1:2/main")
+    with pytest.raises(redis.RedisError):
+        client.ping()
+    assert attempts[:2] == [1, 2]
+
+    attempts.clear()
+    monkeypatch.setattr(redis.Sentinel, "discover_master", lambda *_: ("127.0.0.1", 3))
+    with pytest.raises(redis.TimeoutError):
+        client.ping()
+    assert attempts == [3]
 
 
 def _opened(url: str) -> Store:
