@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from ssl import SSLContext
 
 from admin.errors import AdminError
 from bench.chaos.history import History
@@ -26,6 +27,9 @@ class RunContext:
     options: Options
     timeline: Timeline
     history: History
+    tls: SSLContext | None = None
+    password: bytes | None = None
+    """If set, each client logs in with it and its plan's user name."""
     is_roaming: bool = False
     """Whether clients currently reconnect and change their subscriptions at random."""
     round_trip: float = 0.0

@@ -9,6 +9,7 @@ from random import Random
 
 from bench.chaos.history import Node
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.formats.topics import parse_share
 
 V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 _ROOT = "chaos"
@@ -51,6 +52,14 @@ class Options:
     """TARGET:KIND of faults to inject once each, in order. Empty: all faults, shuffled by the seed."""
     backup: bool = False
     """Whether to take a backup between two faults."""
+    namespace: str = ""
+    """Letters and digits that set its client ids and topics apart from those of earlier runs on the same cluster."""
+
+    def scoped(self, filter: str) -> str:
+        """A topic or filter, which may be shared, in the run's namespace."""
+        share = parse_share(filter)
+        plain = share.filter if share else filter
+        return filter.removesuffix(plain) + self.namespace + plain
 
     def random(self, user: str) -> Random:
         """A generator for one user, whose choices then do not depend on the timing of the others."""
@@ -73,6 +82,11 @@ class ClientPlan:
     has_will: bool = False
     pause: float | None = None
     """If set, it has Receive Maximum 1 and waits so many seconds before it acknowledges the next message."""
+
+    @property
+    def user_name(self) -> str:
+        """Its client type, because a cluster with passwords takes the type from the credentials."""
+        return "APPLICATION" if self.name.startswith(_APPLICATION) else "DEVICE"
 
 
 @dataclass(frozen=True)
@@ -106,6 +120,19 @@ class SubscriberPlan(ClientPlan):
 
 def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
     """All clients of a run."""
+    return [_in_namespace(options, plan) for plan in _plans(options, nodes)]
+
+
+def _in_namespace(options: Options, plan: ClientPlan) -> ClientPlan:
+    if isinstance(plan, PublisherPlan):
+        plan = replace(plan, topics=tuple((options.scoped(topic), qos) for topic, qos in plan.topics))
+    elif isinstance(plan, SubscriberPlan):
+        changes = tuple((options.scoped(filter), qos) for filter, qos in plan.changes)
+        plan = replace(plan, filter=options.scoped(plan.filter), changes=changes)
+    return replace(plan, name=plan.name + options.namespace)
+
+
+def _plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
     plans = [*_steady_subscribers(), *_publishers(options.publishers, nodes)]
     witness = SubscriberPlan("device-wills", V5, f"{WILLS}/#", 2, online=_LONG)
     if options.is_roaming:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -56,8 +57,9 @@ class Roamer:
         self._latest: Client | None = None
         self._abandoned: list[Client] = []
         self._moving = asyncio.Event()
+        self._will_topic = context.options.scoped(f"{WILLS}/{plan.name}")
         if plan.has_will:
-            self._history.wills[f"{WILLS}/{plan.name}"] = []
+            self._history.wills[self._will_topic] = []
 
     @property
     def is_ready(self) -> bool:
@@ -174,8 +176,8 @@ class Roamer:
         self._attempts += 1
         connection = Connection(node, self._timeline.now())
         if self.plan.has_will:
-            wills = self._history.wills[topic := f"{WILLS}/{self.name}"]
-            connection.will = Message(topic, len(wills), 2, connection.opened_at, [node])
+            wills = self._history.wills[self._will_topic]
+            connection.will = Message(self._will_topic, len(wills), 2, connection.opened_at, [node])
             wills.append(connection.will)
         if self.plan.is_persistent and self._session.connections:
             self._session.connections.append(connection)
@@ -190,14 +192,18 @@ class Roamer:
 
     async def _open(self, connection: Connection) -> Client:
         keep_alive = self._choice.choice((0, 5))  # Only some clients detect a frozen gateway.
-        packet, node = connect_packet(self.plan, keep_alive, connection.will), self._history.nodes[self.node]
-        loop = asyncio.get_running_loop()
+        packet = connect_packet(self.plan, keep_alive, connection.will, self._context.password)
+        node, loop = self._history.nodes[self.node], asyncio.get_running_loop()
         client = self._latest = Client(
             packet, self._receive, self._flows if self.plan.is_persistent else None
         )
         client.ended.add_done_callback(partial(self._closed, connection, self._label))
         async with asyncio.timeout(self._timeout()):  # A lost host refuses no connection.
-            await loop.create_connection(lambda: client, node.host, node.port)
+            transport, _ = await loop.create_connection(
+                lambda: client, node.host, node.port, ssl=self._context.tls
+            )
+        if opened := transport.get_extra_info("socket"):  # Nor does it close an abandoned one.
+            opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         # Cancelling the wait instead could miss a simultaneous CONNACK, and the messages resent after it.
         timeout = loop.call_later(self._timeout(), client.drop)
         try:
@@ -234,7 +240,9 @@ class Roamer:
             await client.ended
 
 
-def connect_packet(plan: ClientPlan, keep_alive: int = 0, will: Message | None = None) -> Connect:
+def connect_packet(
+    plan: ClientPlan, keep_alive: int = 0, will: Message | None = None, password: bytes | None = None
+) -> Connect:
     """A client's CONNECT."""
     properties = Properties(
         session_expiry_interval=_SESSION_EXPIRY if plan.is_persistent else None,
@@ -245,6 +253,8 @@ def connect_packet(plan: ClientPlan, keep_alive: int = 0, will: Message | None =
         plan.version,
         clean_start=not plan.is_persistent,
         keep_alive=keep_alive,
+        user_name=plan.user_name if password else None,
+        password=password,
         will=Will(will.topic, will.payload, will.qos) if will else None,
         properties=properties if plan.version is V5 else NO_PROPERTIES,
     )

@@ -44,3 +44,20 @@ def test_the_gateway_setting_selects_the_applications():
 
 def test_client_ids_are_unique():
     assert len({plan.name for plan in PLANS}) == len(PLANS)
+
+
+def test_a_namespace_keeps_the_deliveries_and_shares_nothing_with_other_runs():
+    def deliveries(subscribers, publishers):
+        topics = [topic for plan in publishers for topic, _ in getattr(plan, "topics", ())]
+        return [
+            covers(filter, topic)
+            for plan in subscribers
+            if isinstance(plan, SubscriberPlan)
+            for filter in (plan.filter, *dict(plan.changes))
+            for topic in topics
+        ]
+
+    plain, scoped = (client_plans(Options(namespace=name), {}) for name in ("", "x1"))
+    assert deliveries(scoped, scoped) == deliveries(plain, plain)
+    assert not any(deliveries(scoped, plain) + deliveries(plain, scoped))
+    assert not {plan.name for plan in plain} & {plan.name for plan in scoped}
