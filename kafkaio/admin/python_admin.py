@@ -14,7 +14,7 @@ from kafka.net.sasl.oauth import AbstractTokenProvider
 
 from kafkaio.admin.oauth import fetch_token
 from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.errors import KafkaConfigError, KafkaNotReadyError
 from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
 from sluicemq.kafka.timeouts import round_trip
 
@@ -27,6 +27,7 @@ def new_python_admin(kafka: Kafka, seconds: float) -> KafkaAdminClient:
     """Connect, waiting up to `seconds` for the connection and for each request. The caller closes it.
 
     Raises:
+        KafkaConfigError: The key for mutual TLS cannot be written to a temporary file.
         KafkaNotReadyError: No broker answers.
     """
     connection = resolve(kafka)
@@ -98,12 +99,23 @@ def _ssl_context(tls: Tls, seconds: float) -> ssl.SSLContext:
         context.load_default_certs()
     context.check_hostname = tls.verify_hostname
     if tls.certificate and tls.key:
-        # The ssl module loads keys from files only. This one is readable by its owner alone, and removed at once.
+        _load_key(context, tls.key + tls.certificate)
+    return context
+
+
+def _load_key(context: ssl.SSLContext, pem: str) -> None:
+    # The ssl module loads keys from files only. This one is readable by its owner alone, and removed at once.
+    try:
         with tempfile.NamedTemporaryFile("w") as file:
-            file.write(tls.key + tls.certificate)
+            file.write(pem)
             file.flush()
             context.load_cert_chain(file.name)
-    return context
+    except ssl.SSLError:  # an OSError too, but about the key
+        raise
+    except OSError as error:
+        raise KafkaConfigError(
+            f"Mutual TLS to Kafka needs a temporary file ({error.strerror}): make /tmp writable, or set TMPDIR."
+        ) from error
 
 
 class _TokenProvider(AbstractTokenProvider):  # type: ignore[misc]  # kafka-python has no types

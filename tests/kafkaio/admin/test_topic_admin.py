@@ -5,8 +5,11 @@ from unittest.mock import Mock
 import pytest
 from kafka import TopicPartition, errors
 
+from admin.stack.ports import free_ports
 from kafkaio.admin import topic_admin
-from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.kafka.connection import KafkaConnection
+from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError, KafkaNotReadyError
+from sluicemq.kafka.security import Tls
 
 
 @pytest.fixture
@@ -44,3 +47,13 @@ def test_permanent_failures_are_raised(client, monkeypatch, error, seconds, rais
     with pytest.raises(raised):
         topic_admin.TopicAdmin("fake:1", 1).await_leaders(["a"])
     assert client.list_partition_offsets.call_count == 1
+
+
+def test_a_missing_temporary_folder_is_not_blamed_on_kafka(monkeypatch, tmp_path):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "missing"))
+    monkeypatch.setattr(topic_admin, "RETRY_SECONDS", 0)
+    connection = KafkaConnection(
+        f"127.0.0.1:{free_ports(1)[0]}", tls=Tls(certificate="certificate", key="key")
+    )
+    with pytest.raises(KafkaConfigError, match="TMPDIR"):
+        topic_admin.TopicAdmin(connection, 1).await_leaders(["a"])
