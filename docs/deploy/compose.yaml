@@ -6,10 +6,6 @@
 # Ports are published on loopback only, because clients are not authenticated by default (docs/security.md).
 name: sluicemq
 
-x-build-gateway: &build-gateway
-  context: ../..
-  dockerfile: docs/deploy/images/gateway.Dockerfile
-
 x-kafka-config: &kafka-config
   SLUICEMQ_KAFKA_CONFIG: /run/secrets/kafka.properties
 
@@ -32,7 +28,6 @@ x-part: &part
 x-gateway: &gateway
   <<: *part
   image: sluicemq-gateway:0.2.0
-  build: *build-gateway
   depends_on: &after-topics
     topics:
       condition: service_completed_successfully
@@ -53,9 +48,6 @@ x-gateway-settings: &gateway-settings
 x-job: &job
   <<: *part
   image: sluicemq-spark:0.2.0
-  build:
-    context: ../..
-    dockerfile: docs/deploy/images/spark.Dockerfile
   # Spark's scratch space. Its native libraries are unpacked there and loaded, which the default forbids.
   tmpfs: ["/tmp:exec", "/home/spark:uid=185"]
   depends_on: *after-topics
@@ -97,7 +89,10 @@ services:
   topics:
     <<: *part
     image: sluicemq-gateway:0.2.0
-    build: *build-gateway
+    # One service builds each image, because concurrent builds of one tag can fail.
+    build:
+      context: ../..
+      dockerfile: docs/deploy/images/gateway.Dockerfile
     restart: "no"
     command: [topics, create, --kafka, "${KAFKA_SERVERS:-kafka:9092}", --partitions, "4", --node, gw1, --node, gw2]
     healthcheck:
@@ -172,6 +167,9 @@ services:
   # One router is active and the other is its standby. Their position is in Kafka.
   router:
     <<: *job
+    build:
+      context: ../..
+      dockerfile: docs/deploy/images/spark.Dockerfile
     command:
       - sluicemq
       - submit

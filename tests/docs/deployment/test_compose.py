@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sysconfig
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from contracts.kafka_topics import KafkaTopics
+from tests.docs.deployment.compose import ROOT, SECRETS, compose, read_project
 from tests.docs.deployment.dockerfiles import IMAGES, read_image
 from tests.docs.deployment.product import (
     DEPLOY,
@@ -24,10 +22,7 @@ from tests.docs.deployment.product import (
 
 pytestmark = pytest.mark.system
 
-ROOT = DEPLOY.parents[1]
-FILE = DEPLOY / "compose.yaml"
 EXAMPLE = DEPLOY / "compose.env.example"
-SECRETS = {"POSTGRES_PASSWORD": "p0", "VALKEY_PASSWORD": "v0"}
 OURS = {
     "gw1": "gateway",
     "gw2": "gateway",
@@ -38,21 +33,9 @@ OURS = {
 } | dict.fromkeys(JOBS, "spark")
 
 
-def compose(*arguments: str, file: Path = FILE, **variables: str) -> subprocess.CompletedProcess[str]:
-    program = Path(sysconfig.get_path("scripts")) / "docker-compose"
-    environment = {"PATH": os.environ["PATH"], "HOME": str(ROOT), **variables}
-    return subprocess.run(
-        [str(program), "--file", str(file), *arguments], env=environment, capture_output=True, text=True
-    )
-
-
 @pytest.fixture(scope="module")
 def services() -> dict[str, Any]:
-    done = compose("--profile", "*", "config", "--format", "json", **SECRETS)
-    assert done.returncode == 0, done.stderr
-    assert "warning" not in done.stderr.lower()
-    found: dict[str, Any] = json.loads(done.stdout)["services"]
-    return found
+    return read_project()["services"]
 
 
 def test_passwords_are_required() -> None:
@@ -83,11 +66,17 @@ def test_commands_and_environment_are_valid(
     check_command(command, own | service.get("environment", {}), monkeypatch)
 
 
-def test_build_contexts_and_mounts_are_valid(services: dict[str, Any]) -> None:
+@pytest.mark.parametrize("image", IMAGES)
+def test_one_default_service_builds_each_image(services, image):
+    [builder] = [services[name] for name in OURS if OURS[name] == image and "build" in services[name]]
+    assert "profiles" not in builder
+    assert Path(builder["build"]["context"]) == ROOT
+    assert ROOT / builder["build"]["dockerfile"] == IMAGES[image]
+
+
+def test_images_and_mounts_are_valid(services: dict[str, Any]) -> None:
     for name, image in OURS.items():
         service = services[name]
-        assert Path(service["build"]["context"]) == ROOT
-        assert ROOT / service["build"]["dockerfile"] == IMAGES[image]
         assert service["image"] == f"sluicemq-{image}:0.2.0"
         # The non-root user can write only to folders that it owns in the image.
         made = {"spark": {"/checkpoint", "/archive"}}.get(image, set())
