@@ -60,6 +60,14 @@ spec:
               containerPort: 8083
             - name: metrics
               containerPort: 9464
+          # A start may migrate the databases.
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: http
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
           livenessProbe:
             httpGet:
               path: /health/live

@@ -89,7 +89,11 @@ spec:
             - name: kafka
               mountPath: /kafka
               readOnly: true
+            - name: tmp
+              mountPath: /tmp
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: kafka
           secret:
             secretName: kafka

@@ -83,6 +83,13 @@ spec:
               containerPort: 8883
             - name: metrics
               containerPort: 9464
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
           readinessProbe:
             httpGet:
               # A load balancer must not drop the clients during an outage that the edge can ride out.
@@ -117,7 +124,11 @@ spec:
               readOnly: true
             - name: spool
               mountPath: /spool
+            - name: tmp
+              mountPath: /tmp
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: kafka
           secret:
             secretName: edge-kafka

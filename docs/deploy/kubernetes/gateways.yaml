@@ -128,7 +128,11 @@ spec:
             - name: certificates
               mountPath: /certificates
               readOnly: true
+            - name: tmp
+              mountPath: /tmp
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: kafka
           secret:
             secretName: kafka

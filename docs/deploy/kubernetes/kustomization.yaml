@@ -11,3 +11,7 @@ resources:
   - router.yaml
   - sinks.yaml
   - admin.yaml
+configMapGenerator:
+  - name: router-templates
+    files:
+      - executor.yaml=executor-template.yaml

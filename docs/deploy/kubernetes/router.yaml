@@ -30,32 +30,6 @@ roleRef:
   kind: Role
   name: router
 ---
-# The executors' pod template.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: router-templates
-  namespace: sluicemq
-data:
-  executor.yaml: |
-    apiVersion: v1
-    kind: Pod
-    metadata:
-      labels:
-        app: router
-    spec:
-      automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-        - name: executor
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop: [ALL]
----
 # Where executors find their driver.
 apiVersion: v1
 kind: Service
@@ -100,6 +74,7 @@ spec:
       serviceAccountName: router
       # A router waits up to 60 s for the other to take over.
       terminationGracePeriodSeconds: 75
+      # Avoid the nodes of the other router's driver and executors.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -109,7 +84,7 @@ spec:
                 labelSelector:
                   matchLabels:
                     app: router
-                    spark-role: driver
+                mismatchLabelKeys: [statefulset.kubernetes.io/pod-name]
       securityContext:
         runAsNonRoot: true
         fsGroup: 185
@@ -128,12 +103,15 @@ spec:
             - --conf=spark.kubernetes.container.image=sluicemq-spark:0.2.0
             # This pod owns its executors, so they are deleted with it.
             - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
-            - --conf=spark.kubernetes.executor.podNamePrefix=$(POD_NAME)
+            # The anti-affinity rules tell the two routers' pods apart by this label.
+            - --conf=spark.kubernetes.executor.label.statefulset.kubernetes.io/pod-name=$(POD_NAME)
             - --conf=spark.kubernetes.executor.podTemplateFile=/templates/executor.yaml
             - --conf=spark.driver.bindAddress=0.0.0.0
+            # Otherwise executors would connect to the bind address.
+            - --conf=spark.kubernetes.executor.useDriverPodIP=false
             - --conf=spark.driver.host=$(POD_NAME).router.sluicemq.svc
             - --conf=spark.driver.port=7078
-            - --conf=spark.driver.blockManager.port=7079
+            - --conf=spark.blockManager.port=7079
             # 2 x 6 task slots (threads, not cores): two for each of four partitions, and four to read the table.
             - --conf=spark.executor.instances=2
             - --conf=spark.executor.cores=6
@@ -160,12 +138,18 @@ spec:
               containerPort: 7079
             - name: metrics
               containerPort: 9464
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
           # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
               port: metrics
-            initialDelaySeconds: 120
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -205,8 +189,9 @@ metadata:
   name: router
   namespace: sluicemq
 spec:
-  minAvailable: 1
+  # All but one of 2 x (a driver and 2 executors): a router needs all its pods, so a drain takes one at a time.
+  # Change it with those numbers. maxUnavailable does not work for pods that another pod owns.
+  minAvailable: 5
   selector:
     matchLabels:
       app: router
-      spark-role: driver

@@ -47,12 +47,18 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
           # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
               port: metrics
-            initialDelaySeconds: 120
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -128,12 +134,18 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
           # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
               port: metrics
-            initialDelaySeconds: 120
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -209,12 +221,18 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
           # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
               port: metrics
-            initialDelaySeconds: 120
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -298,12 +316,18 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
           # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
               port: metrics
-            initialDelaySeconds: 120
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6

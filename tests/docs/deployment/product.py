@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import re
+import shlex
 import zipfile
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -95,8 +96,16 @@ def _check_sluicemq(words: Sequence[str]) -> tuple[Mapping[str, Any], set[str]]:
 
 def _check_submit(words: Sequence[str]) -> tuple[str, Mapping[str, Any]]:
     job, given = words[2], split_arguments(words[3:])
-    assert given.settings.keys() <= spark_settings()
+    # What follows `.label` is a name of the user's choice.
+    assert {re.sub(r"(?<=\.label)\..*", "", name) for name in given.settings} <= spark_settings()
     return job, vars(JOBS[job](given.job_options))
+
+
+def cluster_mode_command() -> list[str]:
+    """The documented command that submits a router to Kubernetes in cluster mode."""
+    page = (DEPLOY.parent / "containers.md").read_text().replace("\\\n", "")
+    [line] = re.findall(r"^    sluicemq submit .*--deploy-mode cluster.*", page, re.MULTILINE)
+    return shlex.split(line)
 
 
 def gateway_variables() -> set[str]:

@@ -13,14 +13,26 @@ import pytest
 import yaml
 
 from admin.stack.router import slots_for
+from admin.stack.spark_submit import spark_defaults
+from admin.stack.submit_arguments import read_properties, split_arguments
 from routing.supervision.role import HAND_OVER_SECONDS
 from telemetry.settings import LISTEN_VARIABLE
-from tests.docs.deployment.product import DEPLOY, JOBS, METRICS_PORT, admin_port, check_command, gateway_ports
+from tests.docs.deployment.product import (
+    DEPLOY,
+    JOBS,
+    METRICS_PORT,
+    admin_port,
+    check_command,
+    cluster_mode_command,
+    gateway_ports,
+    spark_settings,
+)
 
 pytestmark = pytest.mark.system
 
 FOLDER = DEPLOY / "kubernetes"
-FOR_CLUSTER_MODE = {"driver-template.yaml"}
+TEMPLATES = {"driver-template.yaml", "executor-template.yaml"}
+KUSTOMIZATION = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())
 CLUSTER_CHECKS = {
     "router",
     "store",
@@ -52,14 +64,8 @@ class Pod:
 
 @functools.cache
 def resources() -> list[Any]:
-    """All resources, including the templates in config maps."""
-    found = [resource for path in MANIFESTS for resource in yaml.safe_load_all(path.read_text())]
-    templates = [
-        yaml.safe_load(text)
-        for resource in found if resource["kind"] == "ConfigMap"
-        for name, text in resource["data"].items() if name.endswith(".yaml")
-    ]  # fmt: skip
-    return found + templates
+    """All resources, including Spark's pod templates."""
+    return [resource for path in MANIFESTS for resource in yaml.safe_load_all(path.read_text())]
 
 
 def nameof(resource: Any) -> str:
@@ -129,8 +135,8 @@ def test_manifests_match_the_kubernetes_schema(resource: Any) -> None:
 
 
 def test_kustomization_lists_all_required_manifests() -> None:
-    listed = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())["resources"]
-    assert {*listed, *FOR_CLUSTER_MODE, "coordinators.yaml", "edge.yaml"} == {path.name for path in MANIFESTS}
+    listed = KUSTOMIZATION["resources"]
+    assert {*listed, *TEMPLATES, "coordinators.yaml", "edge.yaml"} == {path.name for path in MANIFESTS}
 
 
 @pytest.mark.parametrize("found", started(), ids=lambda found: found.name)
@@ -167,7 +173,7 @@ def test_pods_meet_the_restricted_security_standard(found: Pod) -> None:
 
 def test_mounted_volumes_exist() -> None:
     claims = {claim["metadata"]["name"] for claim in of_kind("PersistentVolumeClaim")}
-    maps = {one["metadata"]["name"] for one in of_kind("ConfigMap")}
+    maps = {one["name"] for one in KUSTOMIZATION["configMapGenerator"]}
     for found in pods():
         volumes = {volume["name"]: volume for volume in found.spec.get("volumes", [])}
         [own] = (
@@ -240,8 +246,8 @@ def test_the_driver_service_excludes_executors() -> None:
     ports = {port["name"]: str(port["port"]) for port in service["spec"]["ports"]}
     settings = submit_settings()
     assert settings["spark.driver.host"] == "$(POD_NAME).router.sluicemq.svc"
-    assert settings["spark.kubernetes.executor.podNamePrefix"] == "$(POD_NAME)"
-    assert (settings["spark.driver.port"], settings["spark.driver.blockManager.port"]) == (
+    assert settings["spark.kubernetes.executor.useDriverPodIP"] == "false"
+    assert (settings["spark.driver.port"], settings["spark.blockManager.port"]) == (
         ports["driver"],
         ports["blocks"],
     )
@@ -264,3 +270,54 @@ def test_all_referenced_images_have_a_dockerfile() -> None:
     built = {f"sluicemq-{path.stem}:0.2.0" for path in (DEPLOY / "images").glob("*.Dockerfile")}
     assert images == built
     assert submit_settings()["spark.kubernetes.container.image"] in built
+
+
+@pytest.mark.parametrize("found", started(), ids=lambda found: found.name)
+def test_temporary_files_can_be_written(found):
+    """Mutual TLS to Kafka needs one, also in a command that an operator runs in the pod."""
+    scratch = {volume["name"] for volume in found.spec["volumes"] if "emptyDir" in volume}
+    writable = {mount["mountPath"] for mount in found.container["volumeMounts"] if mount["name"] in scratch}
+    assert "/tmp" in writable or not found.container["securityContext"].get("readOnlyRootFilesystem")  # noqa: S108
+
+
+@pytest.mark.parametrize("found", running(), ids=lambda found: found.name)
+def test_a_start_may_take_five_minutes(found):
+    probe = found.container["startupProbe"]
+    assert probe["periodSeconds"] * probe["failureThreshold"] >= 300
+    assert probe["httpGet"] in [
+        found.container[other]["httpGet"] for other in ("livenessProbe", "readinessProbe")
+    ]
+
+
+def test_spark_does_not_shrink_executors_after_a_kill():
+    name = "spark.kubernetes.allocation.recoveryMode.enabled"
+    assert name in spark_settings()
+    assert read_properties(spark_defaults())[name] == "false"
+
+
+def test_a_restarted_driver_does_not_reuse_its_executors_names():
+    assert "spark.kubernetes.executor.podNamePrefix" not in submit_settings()
+
+
+def test_cluster_mode_names_both_templates():
+    settings = split_arguments(cluster_mode_command()[3:]).settings
+    for role in ("driver", "executor"):
+        named = DEPLOY.parents[1] / settings[f"spark.kubernetes.{role}.podTemplateFile"]
+        assert named.samefile(FOLDER / f"{role}-template.yaml")
+
+
+def test_executors_listen_where_they_are_probed():
+    [executor] = [found.container for found in pods() if found.container["name"] == "executor"]
+    for settings in (submit_settings(), split_arguments(cluster_mode_command()[3:]).settings):
+        assert int(settings["spark.blockManager.port"]) == executor["readinessProbe"]["tcpSocket"]["port"]
+
+
+def test_the_budget_and_the_anti_affinity_cover_executors():
+    specs = {nameof(one): one.get("spec") for one in resources()}
+    budget = specs["PodDisruptionBudget-router"]
+    pods_per_router = 1 + int(submit_settings()["spark.executor.instances"])
+    assert budget["minAvailable"] == specs["StatefulSet-router"]["replicas"] * pods_per_router - 1
+    for found in (found for found in pods() if found.labels["app"] == "router"):
+        [rule] = found.spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
+        assert rule["podAffinityTerm"]["labelSelector"] == budget["selector"]
+        assert budget["selector"]["matchLabels"].items() <= found.labels.items()
