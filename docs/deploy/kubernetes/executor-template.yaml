@@ -23,7 +23,8 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   containers:
-    - name: executor
+    # Spark looks up an executor's exit code under this name.
+    - name: spark-kubernetes-executor
       # For the disruption budget. An executor opens spark.blockManager.port once it has registered with its driver.
       readinessProbe:
         tcpSocket:

@@ -33,6 +33,8 @@ pytestmark = pytest.mark.system
 FOLDER = DEPLOY / "kubernetes"
 TEMPLATES = {"driver-template.yaml", "executor-template.yaml"}
 KUSTOMIZATION = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())
+EXECUTOR = "spark-kubernetes-executor"
+"""The container whose exit code Spark reads."""
 CLUSTER_CHECKS = {
     "router",
     "store",
@@ -241,7 +243,7 @@ def test_selectors_match_pods() -> None:
 
 def test_the_driver_service_excludes_executors() -> None:
     [service] = [one for one in of_kind("Service") if one["metadata"]["name"] == "router"]
-    [template] = [one for one in of_kind("Pod") if one["spec"]["containers"][0]["name"] == "executor"]
+    [template] = [one for one in of_kind("Pod") if one["spec"]["containers"][0]["name"] == EXECUTOR]
     assert not service["spec"]["selector"].items() <= template["metadata"]["labels"].items()
     ports = {port["name"]: str(port["port"]) for port in service["spec"]["ports"]}
     settings = submit_settings()
@@ -307,7 +309,7 @@ def test_cluster_mode_names_both_templates():
 
 
 def test_executors_listen_where_they_are_probed():
-    [executor] = [found.container for found in pods() if found.container["name"] == "executor"]
+    [executor] = [found.container for found in pods() if found.container["name"] == EXECUTOR]
     for settings in (submit_settings(), split_arguments(cluster_mode_command()[3:]).settings):
         assert int(settings["spark.blockManager.port"]) == executor["readinessProbe"]["tcpSocket"]["port"]
 
