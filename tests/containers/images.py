@@ -52,7 +52,12 @@ def _build(name, tag):
         bases = (f"PYTHON={_python_base()}",)
     options = ["--pull-never", "--isolation=chroot", "--format=docker"]
     options += [f"--build-arg={base}" for base in bases]
-    _buildah("build", *options, "--file", IMAGES[name], "--tag", tag, wheel.SOURCE)
+    in_use = _containers()
+    try:
+        _buildah("build", *options, "--file", IMAGES[name], "--tag", tag, wheel.SOURCE)
+    finally:
+        for container in _containers() - in_use:  # buildah leaves a stage without instructions mounted.
+            _buildah("rm", container)
 
 
 def _python_base(*packages):
@@ -106,6 +111,10 @@ def _mounted(image):
         yield container, Path(_buildah("mount", container))
     finally:
         _buildah("rm", container)
+
+
+def _containers():
+    return set(_buildah("containers", "--quiet").split())
 
 
 def _tags():
