@@ -141,6 +141,7 @@ def _plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
         SubscriberPlan("shared-device", V5, f"$share/devices/{_ROOT}/0/#", 2),
         SubscriberPlan("shared-clean", V5, f"$share/clean/{_ROOT}/1/#", 1, is_persistent=False),
     ]
+    plans.append(SubscriberPlan("device-state", V5, RETAINED_FILTER, 2))  # Every topic needs a lasting one.
     return [*(replace(plan, has_will=True) for plan in plans), witness]
 
 

@@ -14,6 +14,13 @@ SUBSCRIBERS = [plan for plan in PLANS if isinstance(plan, SubscriberPlan)]
 LASTING = [plan for plan in SUBSCRIBERS if plan.is_persistent and all(qos for _, qos in plan.changes)]
 
 
+def test_every_topic_has_a_persistent_subscriber_when_clients_stay():
+    plans = client_plans(Options(is_roaming=False), {})
+    filters = [plan.filter for plan in plans if isinstance(plan, SubscriberPlan) and plan.is_persistent]
+    topics = {topic for plan in plans if isinstance(plan, PublisherPlan) for topic, _ in plan.topics}
+    assert {topic for topic in topics for filter in filters if covers(filter, topic)} == topics
+
+
 def test_every_topic_has_a_lasting_subscriber():
     assert {topic for topic in TOPICS for plan in LASTING if covers(plan.filter, topic)} == set(TOPICS)
 
