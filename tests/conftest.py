@@ -124,6 +124,9 @@ def _without_leftover_clients():
 def pytest_addoption(parser):
     parser.addoption("--all-roles", action="store_true", help="run live tests on every pair of gateway roles")
     parser.addoption("--suite", action="append", choices=SUITES, help="run only this suite; repeatable")
+    parser.addoption(
+        "--keep-hosts", action="store_true", help="reuse running test hosts, and leave them running"
+    )
 
 
 def pytest_configure(config):

@@ -1,0 +1,99 @@
+"""The test network: a bridge in one network namespace, and a namespace for each host. Nothing leads out of it."""
+
+import ctypes
+import os
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.hosts.commands import run
+
+_NAMES = ("clients", "h1", "h2", "h3", "services", "site", "worker1", "worker2")
+ADDRESSES = {name: f"10.78.0.{number}" for number, name in enumerate(_NAMES, 10)}
+CLIENTS, *HOSTS = _NAMES
+SITE_LAN = "10.78.1.2"
+"""The site's address for its devices, on a second link that never fails."""
+
+_CLIENT_TCP = (
+    "keepalive_time=4",
+    "keepalive_intvl=2",
+    "keepalive_probes=3",
+    "retries2=5",
+    "syn_retries=1",
+    "syn_linear_timeouts=0",
+)
+"""Clients without a Keep Alive give up on a silent host within about 12 s. The hosts keep Linux's defaults."""
+
+
+def namespace(name):
+    """The file of a host's network namespace."""
+    return Path("/run/netns", f"sluicemq-{name}")
+
+
+def create():
+    """Create the namespaces and their links."""
+    for name in _NAMES:
+        run("ip", "netns", "add", namespace(name).name)
+    _ip(CLIENTS, "link add eth0 type bridge")
+    for name in HOSTS:
+        _ip(CLIENTS, f"link add {name} up master eth0 type veth peer eth0 netns {namespace(name).name}")
+    for name, address in ADDRESSES.items():
+        _ip(name, "link set lo up", f"link set eth0 address {_mac(name)} up")
+        set_address(name, address)
+    _ip(CLIENTS, f"link add lan up type veth peer lan netns {namespace('site').name}")
+    _ip(CLIENTS, "address add 10.78.1.1/24 dev lan")
+    _ip("site", "link set lan up", f"address add {SITE_LAN}/24 dev lan")
+    run(
+        "nsenter",
+        f"--net={namespace(CLIENTS)}",
+        "sysctl",
+        "--ignore",
+        *(f"net.ipv4.tcp_{one}" for one in _CLIENT_TCP),
+    )
+
+
+def remove():
+    """Remove whatever `create` has made."""
+    for path in filter(Path.exists, map(namespace, _NAMES)):
+        run("ip", "netns", "delete", path.name)
+
+
+def set_address(name, address):
+    """Replace a host's address. Its open connections are told nothing."""
+    _ip(name, "address flush dev eth0")
+    # Without permanent neighbours, a failed ARP request would tell a sender that its peer is gone.
+    neighbours = (f"neighbour replace {ADDRESSES[one]} lladdr {_mac(one)} dev eth0" for one in _NAMES)
+    _ip(name, f"address add {address}/24 dev eth0", *neighbours)
+
+
+def disconnect(name):
+    """Let all packets from and to a host vanish. Its own link stays up."""
+    _ip(CLIENTS, f"link set {name} nomaster")
+
+
+def connect(name):
+    """Undo `disconnect`."""
+    _ip(CLIENTS, f"link set {name} master eth0")
+
+
+@contextmanager
+def entered():
+    """Move this thread, and the threads and processes that it starts, into the clients' namespace."""
+    with Path("/proc/thread-self/ns/net").open() as outside, namespace(CLIENTS).open() as inside:
+        _enter(inside)
+        try:
+            yield
+        finally:
+            _enter(outside)
+
+
+def _enter(file):
+    if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0):  # os.setns needs Python 3.12
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), file.name)
+
+
+def _mac(name):
+    return f"02:78:00:00:00:{_NAMES.index(name):02x}"
+
+
+def _ip(name, *commands):
+    run("ip", "-netns", namespace(name).name, "-batch", "-", input="\n".join(commands) + "\n")

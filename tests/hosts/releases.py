@@ -1,0 +1,79 @@
+"""Installs releases with install.sh into cached folders, which the hosts see in /opt."""
+
+import hashlib
+import re
+import shutil
+import sys
+import tempfile
+import zipfile
+from pathlib import Path
+
+from admin.stack.jars import DESCRIPTION, home
+from admin.stack.wheel import SOURCE, build_wheel, settings
+from tests.hosts.commands import run
+from tests.hosts.debian import CACHE
+
+OPT = CACHE / "opt"
+PREVIOUS_COMMIT = "39f0ace3"
+CURRENT, PREVIOUS = "sluicemq-current", f"sluicemq-{PREVIOUS_COMMIT}"
+"""Folders of `OPT`. Each also has its release's docs/deploy."""
+PYTHON = "/usr/bin/python3.11"
+"""The hosts' Python. This machine's installs for them, because they reach no package index."""
+
+_SCRIPT = "docs/deploy/install.sh"
+
+
+def install_current():
+    """Install the working tree. The dependencies stay for as long as their description is the same."""
+    setup = settings()
+    inputs = [setup["options"]["install_requires"], *setup["options.extras_require"].values()]
+    inputs += [DESCRIPTION.read_text(), (SOURCE / _SCRIPT).read_text()]
+    key = hashlib.sha256("".join(inputs).encode()).hexdigest()
+    with tempfile.TemporaryDirectory() as folder:
+        wheel = build_wheel(Path(folder))
+        if not (OPT / CURRENT / key).exists():
+            _install(SOURCE, wheel, CURRENT, key)
+        elif not _is_installed(wheel):
+            _with_opt(f"/opt/{CURRENT}/bin/pip", "install", "--no-deps", "--force-reinstall", wheel)
+    _copy_deployment_files(SOURCE, CURRENT)
+
+
+def install_previous():
+    """Install the previous release from git history, once."""
+    if (OPT / PREVIOUS / PREVIOUS_COMMIT).exists():
+        return
+    with tempfile.TemporaryDirectory() as folder:
+        run("git", "-C", SOURCE, "archive", "--output", f"{folder}/source.tar", PREVIOUS_COMMIT)
+        run("tar", "-xf", "source.tar", cwd=folder)
+        run("env", "-u", "PYTHONPATH", sys.executable, "-m", "pip", "wheel", "--no-deps", ".", cwd=folder)
+        [wheel] = Path(folder).glob("*.whl")
+        _install(Path(folder), wheel, PREVIOUS, PREVIOUS_COMMIT)
+
+
+def _install(source, wheel, release, key):
+    shutil.rmtree(OPT / release, ignore_errors=True)
+    variables = f"PYTHON={PYTHON}", f"SLUICEMQ_HOME={home()}"
+    _with_opt(*variables, "sh", source / _SCRIPT, f"/opt/{release}", wheel, "spark,postgresql,admin")
+    _copy_deployment_files(source, release)
+    (OPT / release / key).touch()
+
+
+def _is_installed(wheel):
+    """Whether the installed files have the hashes in the wheel's RECORD."""
+    with zipfile.ZipFile(wheel) as archive:
+        [name] = (name for name in archive.namelist() if name.endswith(".dist-info/RECORD"))
+        hashes = re.findall(r"sha256=[\w-]+", archive.read(name).decode())
+    installed = "".join(file.read_text() for file in (OPT / CURRENT).glob(f"lib/*/site-packages/{name}"))
+    return all(one in installed for one in hashes)
+
+
+def _copy_deployment_files(source, release):
+    shutil.rmtree(OPT / release / "docs", ignore_errors=True)
+    shutil.copytree(source / "docs/deploy", OPT / release / "docs/deploy")
+
+
+def _with_opt(*command):
+    """A virtual environment works only at the path where it was made."""
+    OPT.mkdir(parents=True, exist_ok=True)
+    script = 'umask 022; mount --bind "$0" /opt; exec env -u PYTHONPATH "$@"'
+    run("unshare", "--mount", "sh", "-ec", script, OPT, *command, cwd="/")
