@@ -39,7 +39,7 @@ def test_a_lost_host(results, fault, host):
     surviving, other = (H2, H1) if host is H1 else (H1, H2)
     with checked_traffic(results) as traffic, Waits(surviving, other) as waits:
         waits.wait_flowing()
-        with traffic.failure(host, KAFKA, STORE, *roles):
+        with traffic.failure([host], KAFKA, STORE, *roles):
             traffic.timeline.announce(situation)
             fault(host)
             waits.move()

@@ -49,7 +49,7 @@ def test_an_edge_returns_with_another_address(results):
     wait_online()
     invocation = EDGE_UNIT.invocation()
     with checked_traffic(results, NODES) as traffic:
-        with traffic.failure(SITE, EDGE):
+        with traffic.failure([SITE], EDGE):
             traffic.timeline.announce("The site's packets vanish")
             network.disconnect(SITE.name)
             wait_for(

@@ -1,6 +1,5 @@
 """All hosts lose power under traffic. The cluster must return without an operator."""
 
-from contextlib import ExitStack
 
 import pytest
 
@@ -20,9 +19,7 @@ ORDER = H1, H2, H3, SERVICES
 @pytest.mark.parametrize("order", [ORDER, ORDER[::-1]], ids=["gateways-first", "gateways-last"])
 def test_all_hosts_reboot(results, order):
     run_only(*RECIPE)
-    with checked_traffic(results) as traffic, ExitStack() as failures:
-        for host in order:
-            failures.enter_context(traffic.failure(host, *ROLES))
+    with checked_traffic(results) as traffic, traffic.failure(order, *ROLES):
         for host in order:
             host.unplug()
         for host in order:

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.hosts, pytest.mark.timeout(1800)]
 def test_a_failover_under_sentinel(results):
     run_only(*MINIMAL)
     old, invocations = settled_primary(), [unit.invocation() for unit in MINIMAL]
-    with checked_traffic(results) as traffic, traffic.failure(old, STORE):
+    with checked_traffic(results) as traffic, traffic.failure([old], STORE):
         old.sh(f"{SENTINEL} failover sluicemq")
         wait_for("another primary", lambda: settled_primary() is not old)
         stored = SINK.metric("sluicemq_sink_stored_total")

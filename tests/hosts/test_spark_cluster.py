@@ -52,7 +52,7 @@ def test_an_unplugged_worker(results):
     run_only(*JOBS, *GATEWAY_UNITS)
     surviving, lost = WORKERS
     assert int(lost.sh("pgrep --count --full '[C]oarseGrainedExecutorBackend'")) == len(JOBS)
-    with checked_traffic(results) as traffic, traffic.failure(lost, history.ROUTER, history.SINK):
+    with checked_traffic(results) as traffic, traffic.failure([lost], history.ROUTER, history.SINK):
         traffic.timeline.announce(f"unplug {lost.name}")
         lost.unplug()
         traffic.wait_flowing(300)

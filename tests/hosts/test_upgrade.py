@@ -3,7 +3,7 @@
 import pytest
 
 from bench.chaos.history import GATEWAY
-from tests.hosts.recipe import H3, MACHINES, select_release
+from tests.hosts.recipe import GATEWAYS, H3, MACHINES, select_release
 from tests.hosts.releases import CURRENT, PREVIOUS
 from tests.hosts.traffic import checked_traffic
 from tests.hosts.units import ADMIN, GATEWAY_UNITS, RECIPE, ROUTERS, SINK, run_only
@@ -39,7 +39,7 @@ def test_a_rolling_upgrade(results):
             restart(unit)
         assert traffic.disconnected() == []
         # Meanwhile either balancer leads to either gateway, and a will can precede the end of its connection.
-        with traffic.failure(MACHINES[0], GATEWAY), traffic.failure(MACHINES[1], GATEWAY):
+        with traffic.failure(GATEWAYS, GATEWAY):
             for unit in GATEWAY_UNITS:
                 restart(unit)
         restart(ADMIN)

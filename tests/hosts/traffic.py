@@ -40,9 +40,9 @@ class Traffic:
             self.has_begun.set()
 
     @contextmanager
-    def failure(self, host, *roles):
-        """Tell the verdict that these roles of a host have failed, until messages flow after the block."""
-        failures = [Failure(role, host.name, self.timeline.now()) for role in roles]
+    def failure(self, hosts, *roles):
+        """Tell the verdict that these roles of these hosts have failed, until messages flow after the block."""
+        failures = [Failure(role, host.name, self.timeline.now()) for host in hosts for role in roles]
         self.history.failures += failures
         yield
         self.wait_flowing()

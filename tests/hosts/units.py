@@ -44,8 +44,11 @@ class Unit(NamedTuple):
         return self.systemctl("show --value --property=InvocationID")
 
     def has_tried_to_start(self):
-        """Whether it has got as far as logging something, or has exited since the boot."""
-        return bool(self.log() or int(self.systemctl("show --value --property=NRestarts")))
+        """Whether it has got as far as a warning or its port, or has exited since the boot."""
+        return bool(
+            re.search("WARNING [a-z]|ERROR|LISTENING|STARTED", self.log())
+            or int(self.systemctl("show --value --property=NRestarts"))
+        )
 
     def log(self, *options):
         """What it has logged since its last start."""
