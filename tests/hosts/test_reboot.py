@@ -1,6 +1,5 @@
 """All hosts lose power under traffic. The cluster must return without an operator."""
 
-
 import pytest
 
 from bench.chaos.history import ROLES
