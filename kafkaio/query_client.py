@@ -33,7 +33,8 @@ class QueryClient:
 
     def __init__(self, connection: KafkaConnection) -> None:
         self._seconds = connection.timeout_ms / 1_000
-        self._brokers: Collection[int] = ()
+        self.brokers: dict[int, str] = {}
+        """The addresses of the running brokers by id, as last looked up."""
         self._leaders: dict[str, tuple[float, dict[int, int]]] = {}
         """By topic: when it was looked up, and the leader of each partition."""
         leaders = self._leaders
@@ -49,7 +50,7 @@ class QueryClient:
             found = self._admin.list_topics(only, timeout=seconds)
         finally:
             self._admin.poll(0)  # also logs why connections fail
-        self._brokers, now = set(found.brokers), time.monotonic()
+        self.brokers, now = {one.id: _address(one) for one in found.brokers.values()}, time.monotonic()
         for name in self._leaders.copy().keys() - found.topics.keys() if only is None else ():
             self._leaders.pop(name, None)
         for name, topic in found.topics.items():
@@ -62,7 +63,7 @@ class QueryClient:
         oldest, found = time.monotonic() - _TRUSTED, []
         for topic, number in partitions:
             at, leaders = self._leaders.get(topic, (oldest, {}))
-            if at <= oldest or leaders.get(number) not in self._brokers:
+            if at <= oldest or leaders.get(number) not in self.brokers:
                 return None
             found.append(leaders[number])
         return found
@@ -78,3 +79,7 @@ class QueryClient:
         if self.leaders(partitions) is None:
             return None
         return self._admin.list_offsets(wanted, isolation_level=isolation, request_timeout=self._seconds)
+
+
+def _address(broker: Any) -> str:
+    return f"[{broker.host}]:{broker.port}" if ":" in broker.host else f"{broker.host}:{broker.port}"

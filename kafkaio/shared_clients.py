@@ -116,8 +116,12 @@ class SharedClients:
         librdkafka ignores metadata with a lower leader epoch than it has seen, as after Kafka was restored.
         """
         with self._lock:
-            if time.monotonic() - max(since, self._connected_at) < self.round_trip.patience():
-                return
+            if time.monotonic() - max(since, self._connected_at) >= self.round_trip.patience():
+                self.reconnect()
+
+    def reconnect(self) -> None:
+        """Replace the clients. An idle one learns of a lost machine only when a request to it has timed out."""
+        with self._lock:
             replaced = [self._queries, self._admin]
             self._queries, self._admin, self._connected_at = None, None, time.monotonic()
         # A client must outlive its requests: it cannot be destroyed by its own thread, which completes them.

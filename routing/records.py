@@ -9,6 +9,7 @@ from pyspark.sql.streaming.readwriter import DataStreamWriter
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
+from kafkaio.shared_clients import shared_clients
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.kafka.source import stream_options
 from sluicemq.kafka.spark import spark_options
@@ -35,9 +36,20 @@ def stream_publishes(
         bounded: Whether to limit each batch, which real-time mode does not allow.
         offsets: Where to begin, for all partitions, if there is no checkpoint yet; None: at the beginning.
     """
-    return (
-        spark.readStream.format("kafka").options(**stream_options(bootstrap, topics, bounded, offsets)).load()
-    )
+    options = stream_options(bootstrap, topics, bounded, offsets) | running_brokers(bootstrap)
+    return spark.readStream.format("kafka").options(**options).load()
+
+
+def running_brokers(bootstrap: Kafka) -> dict[str, str]:
+    """Options that replace a list of bootstrap servers with the brokers that this process last saw running.
+
+    A query starts several Java clients in turn. Each picks one server, and waits out its timeout if that machine is
+    lost. A single server is kept, because it may be a load balancer.
+    """
+    clients = shared_clients(bootstrap)
+    if "," in clients.connection.bootstrap and (brokers := clients.queries.brokers):
+        return {"kafka.bootstrap.servers": ",".join(sorted(brokers.values()))}
+    return {}
 
 
 def block_seconds(bootstrap: Kafka) -> float:
@@ -75,7 +87,7 @@ def write_records(
     """A writer of routed records; the trigger is still to be chosen."""
     return (
         records.writeStream.format("kafka")
-        .options(**sink_options(bootstrap, block))
+        .options(**sink_options(bootstrap, block) | running_brokers(bootstrap))
         .option("checkpointLocation", checkpoint)
         # The only mode that real-time mode supports; without aggregates it equals append.
         .outputMode("update")

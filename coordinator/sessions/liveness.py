@@ -49,6 +49,11 @@ class Liveness:
         """Whether a loss may be reported soon."""
         return self._absences.is_anybody_absent
 
+    @property
+    def absent(self) -> frozenset[Process]:
+        """The watched incarnations that are lost, or will be unless they return while Kafka recovers."""
+        return self._absences.absent
+
     def start(self) -> None:
         """Start watching."""
         self._thread.start()

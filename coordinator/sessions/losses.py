@@ -4,6 +4,9 @@
 2. It fences the node's transactional id. A node that initializes the id later reads those requests first.
 3. It applies the request partition up to its end after the fence, so it knows all that the node has committed.
 4. It releases the connections of step 1, and no others.
+
+While Kafka recovers from a failure, an absent node is not found lost, which would publish the wills of all its clients.
+The same steps then release only the connections whose clients have connected elsewhere.
 """
 
 from __future__ import annotations
@@ -27,12 +30,19 @@ log = logging.getLogger(__name__)
 class Loss:
     """One lost incarnation in one partition. No I/O."""
 
-    def __init__(self, process: Process, partition: int, ownership: Ownership) -> None:
+    def __init__(
+        self, process: Process, partition: int, ownership: Ownership, *, is_partial: bool = False
+    ) -> None:
+        """A partial loss covers only the connections that are being taken over."""
+        self.is_partial = is_partial
         self.process, self.partition, self._ownership = process, partition, ownership
         self.end: int | None = None
         """The request partition's end after the fence."""
         self.is_fencing = self.is_complete = False
         self._connections = ownership.connections(process)
+        if is_partial:
+            contested = {session.connection for session in ownership.contested.values()}
+            self._connections = {one: self._connections[one] for one in self._connections if one in contested}
         self._unnotified = list(self._connections)
 
     @property

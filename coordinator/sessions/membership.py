@@ -35,6 +35,8 @@ class AbsenceTracker:
         self._since: dict[Process, float] = {}
         self._coordinator: int | None = None
         self._trusted_at = 0.0
+        self.absent: frozenset[Process] = frozenset()
+        """The holders that would be lost by now if Kafka had been healthy."""
 
     @property
     def is_anybody_absent(self) -> bool:
@@ -58,19 +60,19 @@ class AbsenceTracker:
         if group is None or self._me not in members:
             if group is None or has_joined:
                 self.disturbed(now)
-            self._since.clear()
+            self._since, self.absent = {}, frozenset()
             return set()
         if has_joined and group.coordinator != self._coordinator:
             self.disturbed(now)
         self._coordinator = group.coordinator
         self._since = {one: self._since.get(one, now) for one in holders if one not in members}
         margin = self._limit(0, _REJOIN)
+        self.absent = frozenset(
+            one for one, since in self._since.items() if now >= since + self._grace + margin
+        )
         restarted = {node for node, _ in members}
-        return {
-            process
-            for process, since in self._since.items()
-            if process[0] in restarted or now >= max(since + self._grace, self._trusted_at) + margin
-        }
+        lost = {one for one in self._since if one[0] in restarted}
+        return lost | self.absent if now >= self._trusted_at + margin else lost
 
 
 def processes_of(group: GroupMembers | None) -> set[Process]:

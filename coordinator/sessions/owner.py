@@ -18,8 +18,8 @@ from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
 from coordinator.sessions.fences import Fences
 from coordinator.sessions.liveness import Liveness
-from coordinator.sessions.losses import Loss, NodeFences
-from coordinator.sessions.ownership import Ownership, Process
+from coordinator.sessions.losses import NodeFences
+from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.quotas import Quotas
 from coordinator.sessions.returns.scheduler import ReturnScheduler
@@ -154,8 +154,7 @@ class Owner(GroupRole[OwnedPartition]):
     @override
     def process(self, batch: GroupBatch[OwnedPartition]) -> None:
         partitions = batch.states.values()
-        for process in self._liveness.take_lost():
-            self._lose(process, partitions)
+        self._begin_losses(partitions)
         self._repair(batch)
         if batch.records:
             self._count(partitions)
@@ -200,14 +199,13 @@ class Owner(GroupRole[OwnedPartition]):
         if contested:
             self._liveness.look_soon()
 
-    def _lose(self, process: Process, partitions: Collection[OwnedPartition]) -> None:
-        affected = [
-            one for one in partitions if process in one.ownership.processes and process not in one.losses
-        ]
-        for owned in affected:
-            owned.losses[process] = Loss(process, owned.number, owned.ownership)
-        if affected:
-            log.warning("Gateway %s (%s) is lost; releasing its sessions", *process)
+    def _begin_losses(self, partitions: Collection[OwnedPartition]) -> None:
+        for process in self._liveness.take_lost():
+            if sum(owned.lose(process) for owned in partitions):
+                log.warning("Gateway %s (%s) is lost; releasing its sessions", *process)
+        if absent := self._liveness.absent:
+            for owned in partitions:
+                owned.take_over_from(absent)
 
     def _sessions_besides(self, owned: OwnedPartition, partitions: Collection[OwnedPartition]) -> Census:
         if self._quotas is None:

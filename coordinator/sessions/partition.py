@@ -6,7 +6,7 @@ The state is the same-numbered partition of `tbmq.client.session` and of `tbmq.s
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from typing import cast
 
 from contracts import removal_record, session_event, session_record
@@ -49,6 +49,20 @@ class OwnedPartition:
         """Whether `decide` has work by then, even without events."""
         due_ms = self.ownership.next_deadline_ms
         return bool(self.losses) or (due_ms is not None and due_ms <= at_ms)
+
+    def lose(self, process: Process) -> bool:
+        """Begin to release all sessions of an incarnation. False if it has none here, or that has begun."""
+        running = self.losses.get(process)
+        if process not in self.ownership.processes or (running and not running.is_partial):
+            return False
+        self.losses[process] = Loss(process, self.number, self.ownership)
+        return True
+
+    def take_over_from(self, absent: Container[Process]) -> None:
+        """Begin to release those sessions of absent incarnations that another connection waits for."""
+        for holder in {(one.node, one.boot) for one in self.ownership.contested.values()}:
+            if holder in absent and holder not in self.losses:
+                self.losses[holder] = Loss(holder, self.number, self.ownership, is_partial=True)
 
     def reached(self, end: int) -> None:
         """The current batch extends to this offset, past any transaction markers and aborted records."""

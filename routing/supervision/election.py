@@ -21,7 +21,8 @@ SILENT_TICKS = 6
 LATE_SECONDS = 1.0
 """A longer gap between ticks is a disturbance that may affect the other routers too."""
 GRACE_TICKS = 40
-"""Replaces `SILENT_TICKS` after a disturbance, since clients find a new partition leader seconds apart."""
+"""Replaces `SILENT_TICKS` after a disturbance, since clients find a new partition leader seconds apart. A standby
+routes meanwhile, without claiming the role."""
 STEADY_TICKS = 80
 """Until this long after a disturbance, a stuck or failed query is blamed on Kafka."""
 CONTEST_TICKS = 120
@@ -74,6 +75,17 @@ class Election:
         return not self.is_won and self._has_peer(STARTING, ROUTING)
 
     @property
+    def is_covered(self) -> bool:
+        """As `is_lost`, and that router is not silent: it does not owe its role to a grace period."""
+        heard = (peer for peer in self._peers.values() if not self._is_silent(peer, self._timeout_ticks))
+        return not self.is_won and any(peer.heartbeat.state in (STARTING, ROUTING) for peer in heard)
+
+    @property
+    def is_disturbed(self) -> bool:
+        """Whether Kafka, or this process, has stalled recently."""
+        return self._steady_ticks < STEADY_TICKS
+
+    @property
     def has_successor(self) -> bool:
         """Whether another router can take over, or is doing so."""
         return self._has_peer(STANDBY, STARTING, ROUTING)
@@ -108,15 +120,18 @@ class Election:
         self.ticked_at = now
         self._ticks += 1
         self._steady_ticks = 0 if is_late else self._steady_ticks + 1
-        self._is_unfit = (self.is_failing or self.is_stuck) and self._steady_ticks >= STEADY_TICKS
+        self._is_unfit = (self.is_failing or self.is_stuck) and not self.is_disturbed
         for peer in self._peers.values():
             peer.silence += 1
             peer.timeout_ticks = GRACE_TICKS if is_late else peer.timeout_ticks
         self._peers = {
             incarnation: peer
             for incarnation, peer in self._peers.items()
-            if peer.silence < peer.timeout_ticks or self._bursts - peer.heard_at_burst < SILENT_TICKS
+            if not self._is_silent(peer, peer.timeout_ticks)
         }
+
+    def _is_silent(self, peer: _Peer, ticks: int) -> bool:
+        return peer.silence >= ticks and self._bursts - peer.heard_at_burst >= SILENT_TICKS
 
     def _note_contest(self) -> None:
         states = {self.heartbeat().state, *(peer.heartbeat.state for peer in self._peers.values())}

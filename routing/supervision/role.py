@@ -49,7 +49,7 @@ class RouterRole:
     @property
     def is_superseded(self) -> bool:
         """Whether another router is active, and this one has finished warming up."""
-        return self.election.is_lost and time.monotonic() >= self._warm_at
+        return self.election.is_covered and time.monotonic() >= self._warm_at
 
     @property
     def is_over(self) -> bool:
@@ -84,21 +84,24 @@ class RouterRole:
             self._announce(True)
 
     def stand_by(self, keep_warm: Callable[[], None], poll: Callable[[], None] = lambda: None) -> None:
-        """Wait until this router is elected or stopped. `poll` is called many times a second."""
+        """Wait until this router is needed or stopped. `poll` is called many times a second."""
         if self._warm_at:  # no query has routed, so it is unknown whether Spark can run a task
             keep_warm()
         _log.info("Another router is active; standing by")
         self.stats.enter(STANDBY)
         self._announce(False)
         due_at = time.monotonic() + KEEP_WARM_SECONDS
-        while not self.election.is_won:
+        while self.election.is_covered:
             if self.stopping.wait(_POLL_SECONDS):
                 return
             poll()
             if (began_at := time.monotonic()) >= due_at:
                 keep_warm()
                 due_at = began_at + max(KEEP_WARM_SECONDS, (time.monotonic() - began_at) / KEEP_WARM_SHARE)
-        _log.warning("The active router is unresponsive or has asked for a successor; taking over")
+        if self.election.is_lost:
+            _log.warning("The active router has been silent since Kafka stalled; routing in its place")
+        else:
+            _log.warning("The active router is unresponsive or has asked for a successor; taking over")
         self.follow()
 
     def _announce(self, is_active: bool) -> None:

@@ -32,6 +32,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from kafkaio.drain_barrier import DrainBarrier
+from kafkaio.shared_clients import shared_clients
 from routing.access import check_router_access
 from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
@@ -150,6 +151,8 @@ class Supervisor:
                 gc.collect()  # releases the route table
                 self._drain_barrier.close()
                 self.role.stand_by(self._keep_warm, self.hooks.follow if self.hooks else lambda: None)
+                if self.election.is_disturbed:
+                    shared_clients(self.kafka).reconnect()
                 continue
             began_at = time.monotonic()
             try:

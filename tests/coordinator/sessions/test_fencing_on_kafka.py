@@ -8,6 +8,7 @@ import pytest
 from admin.demo.client import Client, new_session
 from bench.relay import KafkaRelay, _ClientSocket
 from contracts.link.port import Log
+from coordinator.sessions.membership import AbsenceTracker
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.protocol import ProtocolVersion
 from tests.coordinator.publishing.test_batch_publisher import records
@@ -76,8 +77,15 @@ async def drop_and_move(name, relay, client, elsewhere):
     await within(moved.disconnect())
 
 
-async def test_late_qos_2_messages_wills_and_tombstones_do_no_harm(relays, start, cluster, monkeypatch):
-    monkeypatch.setattr("coordinator.sessions.membership.RECOVERY", 0)
+@pytest.mark.parametrize("recovery", [0, 3_600], ids=["lost", "absent while Kafka recovers"])
+async def test_late_qos_2_messages_wills_and_tombstones_do_no_harm(
+    relays, start, cluster, monkeypatch, recovery
+):
+    judge = AbsenceTracker.judge
+    monkeypatch.setattr("coordinator.sessions.membership.RECOVERY", recovery)
+    monkeypatch.setattr(
+        AbsenceTracker, "judge", lambda it, *seen: it.disturbed(seen[-1] - 60) or judge(it, *seen)
+    )
     (gateway, elsewhere), (_, combined), (_, edge), (_, other) = await asyncio.gather(
         start("gw0"),
         start("gw1", kafka=relays[0].bootstrap),

@@ -56,6 +56,7 @@ def test_after_kafka_trouble_gateways_get_time_to_rejoin(absences, trouble):
     assert absences.judge(trouble, {OTHER}, 5.0) == set()
     assert absences.judge(group(ME), {OTHER}, 5.0) == set()
     assert absences.judge(group(ME), {OTHER}, 4.9 + RECOVERY) == set()
+    assert absences.absent == {OTHER}
     assert absences.judge(group(ME), {OTHER}, 5.0 + RECOVERY) == {OTHER}
 
 

@@ -62,6 +62,28 @@ def test_a_loss_notifies_then_fences_then_releases_only_notified_connections(own
     assert (owned.ownership.connections(HOLDER), owned.losses) == ({"c2": "other"}, {})
 
 
+def test_a_client_leaves_an_absent_node_and_the_nodes_other_clients_stay(owned):
+    owned.ownership.apply("other", ConnectRequested(*HOLDER, "c2", False, 60, 5, DEVICE, 0), 0)
+    decide(owned, ConnectRequested("gw2", "boot", "moved", False, 60, 5, DEVICE, 0))
+    owned.take_over_from({("gw3", "boot")})
+    assert not owned.losses
+    owned.take_over_from({HOLDER})
+    assert decide(owned) == [Disconnect("gw1", DisconnectWanted("id", "c1", is_lost=True))]
+    assert owned.ownership.session("id").connection == "c1"  # until the fence
+    owned.losses[HOLDER].end = 0
+    decide(owned)
+    assert owned.ownership.session("id").connection == "moved"
+    assert (owned.ownership.connections(HOLDER), owned.losses) == ({"c2": "other"}, {})
+
+
+def test_takeovers_do_not_postpone_a_nodes_loss(owned):
+    decide(owned, ConnectRequested("gw2", "boot", "moved", False, 60, 5, DEVICE, 0))
+    owned.take_over_from({HOLDER})
+    assert owned.lose(HOLDER)
+    owned.take_over_from({HOLDER})
+    assert not owned.lose(HOLDER)
+
+
 def test_a_late_tombstone_is_undone_for_an_offline_session(owned):
     tombstones, held = RecentTombstones(), Subscription("t", 1)
     decide(owned, Subscribed("gw1", "c1", (held,)))

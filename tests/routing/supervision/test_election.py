@@ -13,6 +13,8 @@ from routing.supervision.election import (
     TICK_SECONDS,
     Election,
 )
+from routing.supervision.role import RouterRole
+from routing.supervision.router_stats import RouterStats
 
 
 class Log:
@@ -90,6 +92,21 @@ def test_a_kafka_outage_changes_no_role(pair):
     assert log.run(SILENT_TICKS, standby) == [True]  # the grace period is over
 
 
+@pytest.mark.parametrize("returns", [True, False])
+def test_after_a_kafka_outage_the_standby_routes_during_the_grace_period(pair, returns):
+    log, active, standby = pair
+    role = RouterRole(standby, RouterStats(), announce=bool)
+    role.warmed_up()
+    log.run(40)
+    log.run(SILENT_TICKS // 2, standby)
+    assert role.is_superseded
+    assert log.run(SILENT_TICKS // 2, standby) == [False]
+    role.stand_by(pytest.fail, poll=pytest.fail)
+    assert not role.is_over
+    log.run(GRACE_TICKS, standby, *[active] * returns)
+    assert (role.is_over, standby.is_won) == (returns, not returns)
+
+
 def test_a_starved_standby_waits_longer_but_not_forever(pair):
     log, _, standby = pair
     results = []
@@ -127,4 +144,5 @@ def test_a_slow_kafka_changes_no_role_but_a_dead_router_is_still_replaced(pair, 
     log, active, standby = pair
     for roles in run_slowly(log, round_trip, 50, active, standby, Election()):
         assert roles == [True, False, False]
+        assert standby.is_covered
     assert [True] in run_slowly(log, round_trip, GRACE_TICKS // 3, standby)

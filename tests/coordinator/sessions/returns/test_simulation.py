@@ -277,7 +277,7 @@ class Members(World):
         returns._threads = self
         writer = transactions.Transactions(self.context, None, Releases(backlogs))
         writer._plain = SimpleNamespace(write=self._write_subscriptions)
-        liveness = SimpleNamespace(take_lost=list, watch=len, look_soon=list)
+        liveness = SimpleNamespace(take_lost=list, absent=(), watch=len, look_soon=list)
         fences = SimpleNamespace(update=lambda *_: None)
         return owner.Owner(self.context, liveness, writer, fences, RecentTombstones(), returns)
 
