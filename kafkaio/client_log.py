@@ -24,7 +24,7 @@ _FAILURE = re.compile(
 )
 _CIRCUMSTANCES = re.compile(r" \(after \d.*$|, \d+ identical error\(s\) suppressed.*$", re.DOTALL)
 _CONNECT = re.compile(r"^Connect to \S+ failed: ")
-_FENCED = re.compile(r"fenced|old epoch", re.IGNORECASE)
+_FENCED = re.compile(r"fenced|old epoch|operation in an invalid state", re.IGNORECASE)
 
 
 class KafkaLog:
@@ -50,7 +50,7 @@ class KafkaLog:
         if facility == "ERROR" and text.endswith("brokers are down"):
             return  # each broker's failure is already logged
         if facility in ("FATAL", "TXNERR") and _FENCED.search(text):
-            level = logging.DEBUG  # usual when a partition changes owner; the caller gets an exception
+            level = logging.DEBUG  # usual after a new owner or a timeout; the caller gets an exception
         if facility == "FAIL" and (failed := _FAILURE.match(text)):
             level = logging.WARNING  # the client retries, so no data is lost
             cause = _CONNECT.sub("", _CIRCUMSTANCES.sub("", failed["cause"]))

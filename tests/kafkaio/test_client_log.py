@@ -146,6 +146,7 @@ def test_timeouts_are_one_line_per_broker(lines):
     [
         (PRODUCE, KafkaError.INVALID_PRODUCER_EPOCH, logging.DEBUG),
         (END_TRANSACTION, KafkaError.PRODUCER_FENCED, logging.DEBUG),
+        (END_TRANSACTION, KafkaError.INVALID_TXN_STATE, logging.DEBUG),
         (END_TRANSACTION, KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, logging.CRITICAL),
     ],
 )
