@@ -117,7 +117,7 @@ def group_settings(group: str, name: str, session_timeout_ms: int) -> dict[str, 
         # rejoined under new ids, and meanwhile no partition has an owner.
         "max.poll.interval.ms": max(15_000, session_timeout_ms),
         # The group's leader joins again if a periodic refresh is answered while it assigns, which a slow Kafka makes
-        # likely. A member leaves a frozen broker when its fetch times out.
+        # likely. `GroupWorker` looks for new partition leaders itself.
         "topic.metadata.refresh.interval.ms": 30_000,
     }
 

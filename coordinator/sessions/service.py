@@ -49,7 +49,7 @@ class SessionsService:
         self._context, self._group = context, sessions_group(topics.prefix)
         self._stopping = threading.Event()
         self._leases = Leases(context.reader, topics.edges, context.partitions[topics.edges])
-        self._describer = GroupDescriber(kafka, self._group)
+        self._describer = GroupDescriber(kafka, self._group, topics.session_requests)
         self.liveness = Liveness(self._describer, self._leases, context.me)
         ended, offline = (
             forwarding.open_backlogs(),

@@ -35,8 +35,9 @@ class GroupMembers:
 class GroupDescriber:
     """Describes one group."""
 
-    def __init__(self, kafka: Kafka, group: str) -> None:
-        self._clients, self._group = shared_clients(kafka), group
+    def __init__(self, kafka: Kafka, group: str, topic: str) -> None:
+        """`topic` is one that the group reads."""
+        self._clients, self._group, self._topic = shared_clients(kafka), group, topic
         self.round_trip = self._clients.round_trip
         self._failing_since: float | None = None
 
@@ -48,6 +49,9 @@ class GroupDescriber:
             found = admin.list_groups(self._group, timeout=timeout)
         except KafkaException as error:
             log.info("Cannot describe the group %s: %s", self._group, error.args[0].str())
+            with suppress(KafkaException):
+                # An admin client updates its list of brokers only every 10 s, and would keep waiting for a lost one.
+                admin.list_topics(self._topic, timeout=0)
             self._failing_since = self._failing_since or time.monotonic()
             self._clients.failing_since(self._failing_since)
             return None

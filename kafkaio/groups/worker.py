@@ -38,6 +38,7 @@ _HANDOVER = 10.0  # seconds that a revocation waits for the role's last writes; 
 _LEAVE = 4.0  # seconds to leave the group; a new group's first rebalance takes 3 s by default
 _JOIN_ROUND_TRIPS = 30  # to connect to a broker and to the coordinator, and for a rebalance's two rounds
 _JOIN_POLL_INTERVALS = 2  # how long to wait for an assignment; a rebalance takes at most one
+_REFRESH, _REFRESH_ROUND_TRIPS = 2.0, 15  # seconds between metadata requests, which hold up a fetch
 _MEMBERSHIP, _BATCH = "membership", "batch"
 _SETTINGS = {
     "coordinator.query.interval.ms": 2_000,  # a frozen coordinator sends no error that would prompt a query
@@ -120,6 +121,7 @@ class _Member(Generic[State]):
         self._round_trip = round_trip(spec.kafka)
         self._join_timeout, self._joining_since = join_timeout, math.inf
         self._is_rebalancing = False
+        self._refreshed_at = time.monotonic()
 
     def run(self, stopping: threading.Event, loaded: threading.Event) -> None:
         self._await_assignment()
@@ -185,6 +187,7 @@ class _Member(Generic[State]):
             self._stalls.end(_BATCH)
 
     def _poll(self, seconds: float) -> None:
+        self._refresh_leaders()
         polled = poll_batch(self._consumer, max(BATCH - self._assignment.waiting, 1), seconds)
         if polled is None:
             return
@@ -194,6 +197,16 @@ class _Member(Generic[State]):
                 raise KafkaException(error)
             log.warning("%s: %s", self._spec.name, error.str())
         self._assignment.take(polled)
+
+    def _refresh_leaders(self) -> None:
+        """Ask for the topic's metadata without waiting for it: a fetch from a lost machine only times out.
+
+        Unlike librdkafka's periodic refresh, this does not involve the group (`group_settings`).
+        """
+        if time.monotonic() - self._refreshed_at >= self._round_trip.limit(_REFRESH, _REFRESH_ROUND_TRIPS):
+            self._refreshed_at = time.monotonic()
+            with suppress(KafkaException):
+                self._consumer.list_topics(self._spec.topic, timeout=0)
 
     def _leave(self) -> None:
         """A static member leaves on `unsubscribe` but not on `close`, and only once it has a member id."""

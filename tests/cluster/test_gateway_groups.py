@@ -73,7 +73,9 @@ async def deployment(secured_cluster, unique):
 
 async def test_a_frozen_coordinator_costs_no_gateway_its_clients(deployment, caplog):
     addresses = await deployment.start("gw1", "gw2")
-    describer = GroupDescriber(deployment.kafka, sessions_group(deployment.topics.prefix))
+    describer = GroupDescriber(
+        deployment.kafka, sessions_group(deployment.topics.prefix), deployment.topics.session_requests
+    )
     while (group := await asyncio.to_thread(describer.describe)) is None:
         continue
     deployment.freeze(group.coordinator)

@@ -34,6 +34,10 @@ class MockCluster:
     def elect(self, topic, broker, partition=0):
         self._call("partition_set_leader", topic.encode(), partition, broker)
 
+    def coordinate(self, kind, key, broker):
+        """Choose the coordinator of a "group" or a "transaction"."""
+        self._call("coordinator_set", kind.encode(), key.encode(), broker)
+
     def kill(self, broker):
         self._call("broker_set_down", broker)
 

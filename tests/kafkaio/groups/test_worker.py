@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+from contextlib import ExitStack, closing
 from types import SimpleNamespace
 
 import pytest
@@ -19,6 +20,7 @@ from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
 from kafkaio.transactions import Transaction
 from sluicemq.kafka.errors import KafkaNotReadyError
+from tests.kafkaio.mock_cluster import MockCluster
 from tests.live.peers import eventually
 from tests.new_topics import await_leaders
 
@@ -132,6 +134,25 @@ async def test_a_blocked_batch_is_reported_and_rebalances_are_still_served(group
     group.release.set()
     await eventually(lambda: first.values == [b"1", b"2"], "each record once")
     await eventually(lambda: first.worker.failure() is None, "the recovery")
+
+
+async def test_a_member_leaves_a_frozen_leader_without_a_timeout(monkeypatch):
+    for name in ("topic.metadata.refresh.interval.ms", "socket.timeout.ms"):
+        monkeypatch.setitem(worker._SETTINGS, name, 300_000)
+    with closing(MockCluster()) as cluster, ExitStack() as cleanup:
+        cluster.create("t", 2)
+        cluster.elect("t", 2, partition=1)
+        for kind, key in (("group", "t"), ("transaction", "t-0"), ("transaction", "t-1")):
+            cluster.coordinate(kind, key, 2)
+        collector = Collector(cluster.bootstrap, "t")
+        collector.worker.start()
+        cleanup.callback(collector.worker.stop)
+        cluster.write("t", [(None, b"1")])
+        await eventually(lambda: collector.values == [b"1"], "the first record")
+        cluster.freeze(1)
+        cluster.elect("t", 2)
+        cluster.write("t", [(None, b"2")])
+        await eventually(lambda: b"2" in collector.values, "the new leader's record")
 
 
 class StuckConsumer:
@@ -283,7 +304,7 @@ async def test_stopped_members_leave_without_waiting_for_the_session_timeout(gro
     group.create(1)
     collectors = [group.join(), group.join()]
     await eventually(lambda: all(one.rebalances for one in collectors), "both members")
-    describer = GroupDescriber(group.kafka, group.topic)
+    describer = GroupDescriber(group.kafka, group.topic, group.topic)
     await eventually(describer.describe, "a description")
     assert describer.describe().client_ids == {"collector"}
     await asyncio.gather(*(asyncio.to_thread(one.worker.stop) for one in collectors))
