@@ -95,7 +95,8 @@ class RouterRole:
             if self.stopping.wait(_POLL_SECONDS):
                 return
             poll()
-            if (began_at := time.monotonic()) >= due_at:
+            # A refresh that waits for a lost broker would delay the takeover.
+            if (began_at := time.monotonic()) >= due_at and self.election.is_steady(began_at):
                 keep_warm()
                 due_at = began_at + max(KEEP_WARM_SECONDS, (time.monotonic() - began_at) / KEEP_WARM_SHARE)
         if self.election.is_lost:

@@ -1,6 +1,8 @@
 """The election on a simulated log."""
 
 import itertools
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -105,6 +107,24 @@ def test_after_a_kafka_outage_the_standby_routes_during_the_grace_period(pair, r
     assert not role.is_over
     log.run(GRACE_TICKS, standby, *[active] * returns)
     assert (role.is_over, standby.is_won) == (returns, not returns)
+
+
+@pytest.mark.parametrize(("ticks_since", "is_refreshed"), [(0, False), (2, False), (STEADY_TICKS + 1, True)])
+def test_a_standby_refreshes_no_table_during_or_soon_after_an_outage(
+    pair, monkeypatch, ticks_since, is_refreshed
+):
+    log, active, standby = pair
+    monkeypatch.setattr("routing.supervision.role.time", SimpleNamespace(monotonic=lambda: log.now))
+    role, keep_warm = RouterRole(standby, RouterStats(), announce=bool), Mock()
+
+    def poll():
+        log.run(1_000)
+        log.run(ticks_since, active, standby)
+        role.stopping.set()
+
+    role.warmed_up()
+    role.stand_by(keep_warm, poll)
+    assert keep_warm.called == is_refreshed
 
 
 def test_a_starved_standby_waits_longer_but_not_forever(pair):
