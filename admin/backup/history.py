@@ -61,8 +61,7 @@ class Changes:
         earlier = {one: self._before[one] for one in version if one in self._before}
 
         def is_queued() -> bool:
-            held = [one for one in version.values() if one]
-            return any(one.qos for one in held) and not all(includes(one.floors, *position) for one in held)
+            return any(one and one.qos and not includes(one.floors, *position) for one in version.values())
 
         undone, oldest, may_be_older = 0, None, True
         for count in sorted(set[int]().union(*earlier.values())):

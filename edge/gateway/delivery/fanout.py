@@ -25,7 +25,7 @@ from edge.gateway.connections.drop_log import DropLog, count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.share_returner import SharedRecord
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
-from edge.gateway.matching.overlaps import Overlaps, together
+from edge.gateway.matching.overlaps import Overlaps, at_highest_qos, together
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracer import Tracer
@@ -197,8 +197,11 @@ class Fanout:
                 several[client_id] = ()  # skip it in the records of its other filters
                 is_own = client_id == record.client_id
                 one = together(matching, route.partition, route.offset, is_own=is_own)
-                if one is not None:
-                    self._deliver(connection, one.subscription, route, record, outgoing, one.identifiers)
+                if one is None:
+                    continue
+                if one.subscription.qos < record.qos and not connection.is_persistent:
+                    one = at_highest_qos(one, matching, is_own=is_own)
+                self._deliver(connection, one.subscription, route, record, outgoing, one.identifiers)
 
     def _take_shared(self, route: Route, value: bytes | None, headers: RecordHeaders) -> None:
         """For one member of a group."""

@@ -134,11 +134,14 @@ class SubscriptionHistory:
         is_old = read is None and _has_qos_0(current) and (by_log or self.is_recent)
         if not (is_old or _may_precede(self.changes[-1], route, read)):
             return current
-        oldest_by_path = {}
+        oldest_by_path, is_in_log = {}, True
         for version in self._versions(route, read, current):
+            is_in_log &= any(one.qos for one in version.values())  # even by a newer subscription
             if merged := together(version.values(), route.partition, route.offset, is_own=is_own):
                 oldest_by_path[merged.subscription.qos > 0] = version
         if len(oldest_by_path) == 2:
+            if is_in_log:
+                return oldest_by_path[True] if by_log else {}
             self._taken[by_log, route.partition].add(route.offset)
         return oldest_by_path.get(by_log, {})
 

@@ -32,8 +32,6 @@ def together(
 ) -> MergedSubscription | None:
     """Merge a client's subscriptions that match a message.
 
-    One that is newer than the message only adds its QoS: the client may have lowered the others since, relying on it.
-
     Args:
         matching: The subscriptions.
         partition: The message's partition of `tbmq.msg.all`.
@@ -43,20 +41,28 @@ def together(
     Returns:
         None if each is newer than the message, or excludes it by No Local.
     """
-    is_wanted, qos, as_published, identifiers = False, 0, False, []
+    qos, as_published, identifiers = -1, False, []
     for one in matching:
-        if is_own and one.no_local:  # [MQTT-3.8.3-3]
+        if (is_own and one.no_local) or one.is_newer_than(partition, offset):  # [MQTT-3.8.3-3]
             continue
         qos = max(qos, one.qos)
-        if one.is_newer_than(partition, offset):
-            continue
-        is_wanted = True
         as_published |= one.retain_as_published
         if one.subscription_id is not None:
             identifiers.append(one.subscription_id)
-    if not is_wanted:
+    if qos < 0:
         return None
     return MergedSubscription(_MERGED[qos][as_published], tuple(identifiers))
+
+
+def at_highest_qos(
+    merged: MergedSubscription, matching: Iterable[Subscription], *, is_own: bool
+) -> MergedSubscription:
+    """Add the QoS of subscriptions that are newer than the message: the client may have lowered the others since.
+
+    A persistent session's `SubscriptionHistory` restores their earlier QoS instead.
+    """
+    qos = max(one.qos for one in matching if not (is_own and one.no_local))
+    return MergedSubscription(_MERGED[qos][merged.subscription.retain_as_published], merged.identifiers)
 
 
 class Overlaps(Generic[Subscriber]):

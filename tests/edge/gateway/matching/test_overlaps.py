@@ -44,10 +44,10 @@ def test_no_local_filters_are_ignored_for_own_messages() -> None:
     assert found(not_own, Q1) == (2, True, (5,))
 
 
-def test_a_later_subscription_only_raises_the_qos() -> None:
+def test_later_subscriptions_are_ignored() -> None:
     later = Subscription(2, subscription_id=5, floors=(9, 7))
     assert found(later) is None
-    assert found(later, Q1) == (2, False, ())
+    assert found(later, Q1) == (1, False, ())
     assert found(Subscription(2, floors=(9, 6))) == (2, False, ())
     assert found() is None
 
