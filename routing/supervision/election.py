@@ -75,8 +75,8 @@ class Election:
         return not self.is_won and self._has_peer(STARTING, ROUTING)
 
     @property
-    def is_covered(self) -> bool:
-        """As `is_lost`, and that router is not silent: it does not owe its role to a grace period."""
+    def hears_active_router(self) -> bool:
+        """Whether another router has the active role and still sends heartbeats. Grace periods do not count."""
         heard = (peer for peer in self._peers.values() if not self._is_silent(peer, self._timeout_ticks))
         return not self.is_won and any(peer.heartbeat.state in (STARTING, ROUTING) for peer in heard)
 

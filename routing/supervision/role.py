@@ -49,7 +49,7 @@ class RouterRole:
     @property
     def is_superseded(self) -> bool:
         """Whether another router is active, and this one has finished warming up."""
-        return self.election.is_covered and time.monotonic() >= self._warm_at
+        return self.election.hears_active_router and time.monotonic() >= self._warm_at
 
     @property
     def is_over(self) -> bool:
@@ -91,7 +91,7 @@ class RouterRole:
         self.stats.enter(STANDBY)
         self._announce(False)
         due_at = time.monotonic() + KEEP_WARM_SECONDS
-        while self.election.is_covered:
+        while self.election.hears_active_router:
             if self.stopping.wait(_POLL_SECONDS):
                 return
             poll()
