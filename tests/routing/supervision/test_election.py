@@ -164,5 +164,5 @@ def test_a_slow_kafka_changes_no_role_but_a_dead_router_is_still_replaced(pair, 
     log, active, standby = pair
     for roles in run_slowly(log, round_trip, 50, active, standby, Election()):
         assert roles == [True, False, False]
-        assert standby.is_covered
+        assert standby.hears_active_router
     assert [True] in run_slowly(log, round_trip, GRACE_TICKS // 3, standby)
