@@ -90,10 +90,6 @@ class Election:
         """Whether another router can take over, or is doing so."""
         return self._has_peer(STANDBY, STARTING, ROUTING)
 
-    def is_steady(self, now: float) -> bool:
-        """Whether heartbeats have come back in time for a while, and still do."""
-        return not self.is_disturbed and now - (self.ticked_at or 0.0) < 2 * TICK_SECONDS
-
     def heartbeat(self) -> Heartbeat:
         """What this router announces now."""
         if self.is_leaving or self._is_unfit:

@@ -90,15 +90,18 @@ class RouterRole:
         _log.info("Another router is active; standing by")
         self.stats.enter(STANDBY)
         self._announce(False)
-        due_at = time.monotonic() + KEEP_WARM_SECONDS
-        while self.election.hears_active_router:
-            if self.stopping.wait(_POLL_SECONDS):
-                return
-            poll()
-            # A refresh that waits for a lost broker would delay the takeover.
-            if (began_at := time.monotonic()) >= due_at and self.election.is_steady(began_at):
-                keep_warm()
-                due_at = began_at + max(KEEP_WARM_SECONDS, (time.monotonic() - began_at) / KEEP_WARM_SHARE)
+        is_done = threading.Event()
+        # In a thread of its own, because a refresh that waits for a lost broker must not delay the takeover.
+        refresher = threading.Thread(target=_repeat, args=[keep_warm, is_done], name="keep-warm", daemon=True)
+        refresher.start()
+        try:
+            while self.election.hears_active_router and not self.stopping.wait(_POLL_SECONDS):
+                poll()
+        finally:
+            is_done.set()
+        if self.stopping.is_set():
+            refresher.join()
+            return
         if self.election.is_lost:
             _log.warning("The active router has been silent since Kafka stalled; routing in its place")
         else:
@@ -109,3 +112,11 @@ class RouterRole:
         if is_active != self._announced:
             self._announced = is_active
             self.announce(is_active)
+
+
+def _repeat(keep_warm: Callable[[], None], is_done: threading.Event) -> None:
+    took = 0.0
+    while not is_done.wait(max(KEEP_WARM_SECONDS, took / KEEP_WARM_SHARE) - took):
+        began_at = time.monotonic()
+        keep_warm()
+        took = time.monotonic() - began_at

@@ -193,7 +193,9 @@ class Supervisor:
 
     def _keep_warm(self) -> None:
         try:
-            self.keep_warm(QueryPlan(survey=self._planner.survey()))
+            survey = self._planner.survey()
+            if self.election.hears_active_router:  # otherwise a takeover has begun, and needs the task slots
+                self.keep_warm(QueryPlan(survey=survey))
         except _QUERY_ERRORS as error:
             _log.warning("The standby cannot refresh its route table: %s", Failure.of(error).summary)
 

@@ -1,8 +1,8 @@
 """The election on a simulated log."""
 
 import itertools
-from types import SimpleNamespace
-from unittest.mock import Mock
+import threading
+from concurrent.futures import Future
 
 import pytest
 
@@ -109,22 +109,21 @@ def test_after_a_kafka_outage_the_standby_routes_during_the_grace_period(pair, r
     assert (role.is_over, standby.is_won) == (returns, not returns)
 
 
-@pytest.mark.parametrize(("ticks_since", "is_refreshed"), [(0, False), (2, False), (STEADY_TICKS + 1, True)])
-def test_a_standby_refreshes_no_table_during_or_soon_after_an_outage(
-    pair, monkeypatch, ticks_since, is_refreshed
-):
-    log, active, standby = pair
-    monkeypatch.setattr("routing.supervision.role.time", SimpleNamespace(monotonic=lambda: log.now))
-    role, keep_warm = RouterRole(standby, RouterStats(), announce=bool), Mock()
+def test_a_takeover_does_not_wait_for_a_table_refresh(pair, monkeypatch):
+    log, _, standby = pair
+    monkeypatch.setattr("routing.supervision.role.KEEP_WARM_SECONDS", 0)
+    role = RouterRole(standby, RouterStats(), announce=bool)
+    has_taken_over, was_first = threading.Event(), Future()
 
-    def poll():
-        log.run(1_000)
-        log.run(ticks_since, active, standby)
-        role.stopping.set()
+    def keep_warm():
+        log.run(GRACE_TICKS, standby)
+        was_first.set_result(has_taken_over.wait(10))
 
     role.warmed_up()
-    role.stand_by(keep_warm, poll)
-    assert keep_warm.called == is_refreshed
+    role.stand_by(keep_warm)
+    has_taken_over.set()
+    assert was_first.result()
+    assert standby.is_won
 
 
 def test_a_starved_standby_waits_longer_but_not_forever(pair):
