@@ -3,18 +3,15 @@
 The namespaces have no names, so the kernel removes them with their last process.
 """
 
-import ctypes
 import os
 import socket
 from contextlib import ExitStack, contextmanager
-from pathlib import Path
 
 from tests.hosts.commands import run
+from tests.hosts.network import OWN_NAMESPACE, entered
 
 HUB = "10.79.0.1"
 """The address of the tests themselves, and of the servers that they start."""
-_OWN_NAMESPACE = Path("/proc/thread-self/ns/net")
-_CLONE_NEWNET = 0x40000000
 
 
 class Network:
@@ -31,9 +28,9 @@ class Network:
         if name not in self._links:
             number = len(self._links) + 2
             address = f"10.79.0.{number}"
-            with _new_namespace():
+            with entered():
                 namespace = (
-                    f"/proc/{os.getpid()}/fd/{self._exits.enter_context(_OWN_NAMESPACE.open()).fileno()}"
+                    f"/proc/{os.getpid()}/fd/{self._exits.enter_context(OWN_NAMESPACE.open()).fileno()}"
                 )
             run(*f"ip link add veth{number} up master eth0 type veth peer eth0 netns {namespace}".split())
             _bring_up(namespace, address)
@@ -50,10 +47,10 @@ class Network:
 @contextmanager
 def private_network(folder):
     """Move this thread, and the processes that it starts, to the hub of a new network."""
-    with _new_namespace(), ExitStack() as exits:
+    with entered(), ExitStack() as exits:
         # Without an address of its own, a bridge changes it as links are added.
         run("ip", "link", "add", "eth0", "address", "02:79:00:00:00:01", "type", "bridge")
-        _bring_up(_OWN_NAMESPACE, HUB)
+        _bring_up(OWN_NAMESPACE, HUB)
         yield Network(folder / "hosts", exits)
 
 
@@ -66,19 +63,3 @@ def is_listening(address, port):
 def _bring_up(namespace, address):
     commands = f"link set lo up\nlink set eth0 up\naddress add {address}/24 dev eth0\n"
     run("nsenter", f"--net={namespace}", "ip", "-batch", "-", input=commands)
-
-
-@contextmanager
-def _new_namespace():
-    with _OWN_NAMESPACE.open() as outside:
-        _call("unshare", _CLONE_NEWNET)
-        try:
-            yield
-        finally:
-            _call("setns", outside.fileno(), _CLONE_NEWNET)
-
-
-def _call(function, *arguments):
-    """The os module has these functions only from Python 3.12."""
-    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments):
-        raise OSError(ctypes.get_errno(), f"{function}: {os.strerror(ctypes.get_errno())}")

@@ -48,7 +48,7 @@ def _network(pytestconfig):
                 _remove_hosts()  # A run that was killed leaves them.
                 network.remove()
                 network.create()
-            with network.entered():
+            with network.entered(network.CLIENTS):
                 yield
         finally:
             if not keeps:

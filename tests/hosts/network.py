@@ -12,7 +12,9 @@ ADDRESSES = {name: f"10.78.0.{number}" for number, name in enumerate(_NAMES, 10)
 CLIENTS, *HOSTS = _NAMES
 SITE_LAN = "10.78.1.2"
 """The site's address for its devices, on a second link that never fails."""
+OWN_NAMESPACE = Path("/proc/thread-self/ns/net")
 
+_CLONE_NEWNET = 0x40000000
 _CLIENT_TCP = (
     "keepalive_time=4",
     "keepalive_intvl=2",
@@ -76,19 +78,24 @@ def connect(name):
 
 
 @contextmanager
-def entered():
-    """Move this thread, and the threads and processes that it starts, into the clients' namespace."""
-    with Path("/proc/thread-self/ns/net").open() as outside, namespace(CLIENTS).open() as inside:
-        _enter(inside)
+def entered(name=None):
+    """Move this thread, and the threads and processes that it starts, into a host's namespace or a new one."""
+    with OWN_NAMESPACE.open() as outside:
+        if name is None:
+            _call("unshare", _CLONE_NEWNET)
+        else:
+            with namespace(name).open() as inside:
+                _call("setns", inside.fileno(), _CLONE_NEWNET)
         try:
             yield
         finally:
-            _enter(outside)
+            _call("setns", outside.fileno(), _CLONE_NEWNET)
 
 
-def _enter(file):
-    if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0):  # os.setns needs Python 3.12
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), file.name)
+def _call(function, *arguments):
+    """The os module has these functions only from Python 3.12."""
+    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments):
+        raise OSError(ctypes.get_errno(), f"{function}: {os.strerror(ctypes.get_errno())}")
 
 
 def _mac(name):
