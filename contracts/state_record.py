@@ -1,8 +1,8 @@
 """Records of `tbmq.sys.state` (compacted): the status that each component reports every few seconds.
 
-Key = `gateway/<node>` (for every role), `router/<id>` or `sink/<name>`, value = JSON. A component that misses a few
-intervals is unresponsive; one that shuts down cleanly reports that. A tombstone removes a component from the list.
-Readers skip keys and fields that they do not know.
+Key = `gateway/<node>` (for every role), `router/<id>`, `sink/<name>` or `integration/<name>/<worker>`, value = JSON. A
+component that misses a few intervals is unresponsive; one that shuts down cleanly reports that. A tombstone removes a
+component from the list. Readers skip keys and fields that they do not know.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ COMBINED, EDGE, COORDINATOR = "combined", "edge", "coordinator"
 _GATEWAY = "gateway/"
 _ROUTER = "router/"
 _SINK = "sink/"
+_INTEGRATION = "integration/"
 _INTERVALS = 3
 """A component that misses this many records is unresponsive."""
 _GRACE_SECONDS = 3.0
@@ -227,7 +228,34 @@ class SinkState:
     """The id of the session sink's store, once it is known."""
 
 
-ComponentState = GatewayState | RouterState | SinkState
+@dataclass(frozen=True, slots=True)
+class IntegrationState:
+    """One integration, as one of its workers sees it. Counts begin at the worker's start."""
+
+    name: str
+    worker: str
+    kind: str
+    """Its table in the integrations file: `bridge`, `webhook`, `to_kafka` or `from_kafka`."""
+    at_ms: int
+    interval_s: float
+    started_at_ms: int
+    state: str
+    """`starting`, `standby`, `running`, `retrying` or `stopped`."""
+    version: str = ""
+    target: str = ""
+    """The other system, without a login, path or query."""
+    backlog: int | None = None
+    """An upper bound of the messages that wait; null if unknown, as on a standby."""
+    forwarded: int = 0
+    dead_letters: int = 0
+    dropped: int = 0
+    """QoS 0 messages without room, expired messages, and those of filters that were removed."""
+    last_error: str | None = None
+    last_error_at_ms: int | None = None
+    failing: tuple[FailingCheck, ...] = ()
+
+
+ComponentState = GatewayState | RouterState | SinkState | IntegrationState
 
 
 def gateway_key(node: str) -> bytes:
@@ -245,6 +273,11 @@ def sink_key(name: str) -> bytes:
     return f"{_SINK}{name}".encode()
 
 
+def integration_key(name: str, worker: str) -> bytes:
+    """The key of one worker's record of an integration."""
+    return f"{_INTEGRATION}{name}/{worker}".encode()
+
+
 def encode(state: ComponentState) -> tuple[bytes, bytes]:
     """Key and value."""
     match state:
@@ -252,6 +285,8 @@ def encode(state: ComponentState) -> tuple[bytes, bytes]:
             key = gateway_key(state.node)
         case SinkState():
             key = sink_key(state.name)
+        case IntegrationState():
+            key = integration_key(state.name, state.worker)
         case RouterState():
             key = router_key(state.router_id)
     return key, typed_json.dump(state)
@@ -287,6 +322,11 @@ def decode(key: bytes | None, value: bytes | None) -> ComponentState:
         if h.text("key", key) != _SINK + sink.name:
             raise RecordError("a sink's state does not match its key")
         return sink
+    if key is not None and key.startswith(_INTEGRATION.encode()):
+        integration = typed_json.load(IntegrationState, value, "an integration's state")
+        if key != integration_key(integration.name, integration.worker):
+            raise RecordError("an integration's state does not match its key")
+        return integration
     node = node_of(key)
     if node is None:
         router = typed_json.load(RouterState, value, "a router's state")

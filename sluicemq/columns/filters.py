@@ -2,37 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from sluicemq.formats.errors import TopicError
-from sluicemq.formats.topics import is_exclusive, parse_share, validate_filter
+from sluicemq.formats.patterns import TopicPattern
 
 
-@dataclass(frozen=True)
-class NamedFilter:
-    """A filter, and the names of its wildcards."""
-
-    filter: str
-    """Without the names."""
-    names: dict[str, int]
-    """Each name's level, from 0."""
-
-    @classmethod
-    def parse(cls, text: str) -> NamedFilter:
-        """Parse a filter; raises `TopicError`. `+name` is invalid in MQTT, so it cannot be a literal level."""
-        levels, names = text.split("/"), dict[str, int]()
-        for number, level in enumerate(levels):
-            if level[:1] in ("+", "#") and (name := level[1:]).isidentifier():
-                if name in names:
-                    raise TopicError(f"filter {text!r} uses the name {name} twice")
-                levels[number], names[name] = level[0], number
-        validate_filter(filter := "/".join(levels))
-        if parse_share(filter) or is_exclusive(filter):
-            raise TopicError(f"filter {text!r}: remove its prefix, which applies only to MQTT clients")
-        return cls(filter, names)
+class NamedFilter(TopicPattern):
+    """A pattern that applies to a column of topics."""
 
     def matches(self, topic: Column) -> Column:
         """Whether a topic matches, as in `sluicemq.formats.topics.matches`."""
@@ -54,7 +31,7 @@ class NamedFilter:
         return found & ~topic.startswith("$") if levels[0] in ("+", "#") else found
 
     def level(self, topic: Column, name: str) -> Column:
-        """What a named wildcard matches in a matching topic. For `#` it is empty at the parent level."""
+        """`value` for a column."""
         number = self.names[name]
         if self.filter.split("/")[number] == "+":
             return _level(topic, number)

@@ -1,0 +1,1 @@
+"""The integrations file (docs/integrations.md)."""

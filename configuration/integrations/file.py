@@ -1,0 +1,73 @@
+"""Reads and validates the integrations file. Its errors quote no URL, header or secret."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from pathlib import Path
+from typing import Self
+
+from pydantic import Field, ValidationError, model_validator
+from pydantic_core import ErrorDetails
+
+from configuration.errors import ConfigurationError
+from configuration.integrations.bridge import Bridge, Broker
+from configuration.integrations.values import Table
+from configuration.integrations.webhook import Webhook
+from sluicemq.formats.text_files import TextFileError, read_text
+from telemetry.escaping import printable
+
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
+_PROBLEMS = {
+    "extra_forbidden": "unknown key; docs/integrations.md lists the keys",
+    "missing": "it is missing",
+    "model_type": "expected a table, as in [webhook.NAME] or { key = value }",
+    "dict_type": "expected a table, as in [webhook.NAME] or { key = value }",
+    "tuple_type": "expected a list in [brackets]",
+    "too_short": "the list is empty",
+}
+
+
+class Integrations(Table):
+    """The whole file."""
+
+    broker: Broker = Broker()
+    """How bridges and webhooks connect to SluiceMQ."""
+    bridge: dict[str, Bridge] = Field(default_factory=dict)
+    webhook: dict[str, Webhook] = Field(default_factory=dict)
+
+    @property
+    def names(self) -> list[str]:
+        """Those of all integrations."""
+        return [*self.bridge, *self.webhook]
+
+    @model_validator(mode="after")
+    def _has_valid_names(self) -> Self:
+        if not (names := self.names):
+            raise ValueError("there is no integration: add a table such as [bridge.NAME] or [webhook.NAME]")
+        for name in names:
+            if not _NAME.fullmatch(name):
+                raise ValueError(f"the name {name[:80]!r} is invalid: use up to 64 letters, digits, - and _")
+            if names.count(name) > 1:
+                raise ValueError(f"two integrations have the name {name}: give each its own")
+        return self
+
+
+def read_integrations(file: Path) -> Integrations:
+    """Read the file, but not the secrets and certificates that it names; raises `ConfigurationError`."""
+    try:
+        return Integrations.model_validate(tomllib.loads(read_text(file)), context=file.absolute().parent)
+    except TextFileError as error:
+        raise ConfigurationError(f"{error}.") from None
+    except tomllib.TOMLDecodeError as error:
+        raise ConfigurationError(f"{file} is not TOML: {error}.") from None
+    except ValidationError as error:
+        # A misspelled key is also a missing one, and its spelling says more.
+        first = min(error.errors(), key=lambda one: one["type"] != "extra_forbidden")
+        raise ConfigurationError(printable(f"{file}: {_describe(first)}.")) from None
+
+
+def _describe(error: ErrorDetails) -> str:
+    place = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in error["loc"])
+    problem = error["msg"].removeprefix("Value error, ").replace("Input should", "it should")
+    return ": ".join(filter(None, (place[1:], _PROBLEMS.get(error["type"], problem))))
