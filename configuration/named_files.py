@@ -13,7 +13,7 @@ from configuration.model import upper_case_environment
 from configuration.sources import file_path, file_table
 
 _FOLDERS = ("gateway.spool",)  # created at start-up
-_FILE_FLAGS = (("router", "hooks"), ("up", "hooks"))
+_FILE_FLAGS = (("router", "hooks"), ("up", "hooks"), ("up", "integrations"))
 
 
 def check_named_files() -> None:

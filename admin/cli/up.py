@@ -162,6 +162,12 @@ def up(
             show_default="seamless",
         ),
     ] = None,
+    integrations: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE", help="Run the bridges, webhooks and Kafka integrations of this TOML file."
+        ),
+    ] = None,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -207,6 +213,7 @@ def up(
         edges=edges,
         coordinators=coordinators,
         routers=routers,
+        integrations=integrations,
         router_options=(
             *(("--hooks", str(hooks.absolute())) if hooks else ()),
             *(("--rollover", rollover) if rollover else ()),

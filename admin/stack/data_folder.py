@@ -6,6 +6,7 @@ DIR/logs/          one file per component
 DIR/kafka/         the broker's data and settings
 DIR/router/        the router's caches and scratch space; router2/ and so on for further routers
 DIR/sink/          the sinks' scratch space
+DIR/integrations/  the checkpoint and scratch space of the Kafka integrations
 DIR/spark/         the Spark cluster's folders, if the stack has one
 DIR/valkey/        the embedded store's data
 DIR/identity.db    the default identity database: users, credentials and blocked clients
@@ -65,6 +66,11 @@ class DataFolder:
     def sink_scratch(self) -> Path:
         """The sinks' scratch space, which a new run does not need: each sink stores its offsets with its output."""
         return self.path / "sink" / "scratch"
+
+    @property
+    def integrations(self) -> Path:
+        """The integrations' folder, which exists once a run has had any."""
+        return self.path / "integrations"
 
     @property
     def spark(self) -> Path:

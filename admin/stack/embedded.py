@@ -16,10 +16,11 @@ from pathlib import Path
 
 from admin.errors import PartError, UsageError
 from admin.kafka_errors import admin_errors
-from admin.stack import administration, gateway, kafka, router, sink, spark_cluster, valkey
+from admin.stack import administration, gateway, integrations, kafka, router, sink, spark_cluster, valkey
 from admin.stack.administration import Administration, administration_at
 from admin.stack.data_folder import DataFolder, locked_data_folder
 from admin.stack.gateway import MqttAddress, coordinator_part, gateway_addresses, gateway_part, node_ids
+from admin.stack.integrations import StackIntegrations, forget_removed
 from admin.stack.jars import ensure_jars
 from admin.stack.java import find_java
 from admin.stack.kafka import HEAP_MIB, KafkaBroker
@@ -49,6 +50,8 @@ _READY_MILESTONES = {
     "valkey": valkey.STARTED,
     "sink": sink.STARTED,
     "admin": administration.STARTED,
+    integrations.WORKER: integrations.STARTED,
+    integrations.KAFKA_JOB: integrations.STARTED,
     "spark-master": spark_cluster.MASTER_STARTED,
 }
 _READY_MILESTONE_OF_GATEWAY = gateway.ROUTED
@@ -115,13 +118,16 @@ class StackOptions:
     """Adjusts the command or environment of each SluiceMQ process before its first start."""
     router_options: tuple[str, ...] = ()
     """More options of routing/job.py, such as `--hooks`."""
+    integrations: Path | None = None
+    """An integrations file. The stack is ready once each integration has made its first attempt."""
 
 
 @dataclass(frozen=True)
 class Stack:
     """A running stack, with components named `kafka`, `valkey`, `router`, `sink`, `gw1`, `edge1`, `coordinator1` etc.
 
-    A Spark cluster adds `spark-master`, `spark-worker1` and so on.
+    A Spark cluster adds `spark-master`, `spark-worker1` and so on. Bridges and webhooks add `integrations`, and Kafka
+    integrations `kafka-integrations`.
     """
 
     mqtt: list[MqttAddress]
@@ -245,12 +251,14 @@ def embedded_stack(
 
     Raises:
         UsageError: The data folder or the store cannot be used, or a port is in use.
+        ConfigurationError: The integrations file is invalid.
         AdminError: The folder is in use, Java or the jars are missing, or a component did not start.
     """
     if options.edges and not (options.gateways or options.coordinators):
         raise UsageError("Edges need a coordinator: give at least 1 for --gateways or --coordinators.")
     if options.routers < 1:
         raise UsageError("Nothing would route messages: give at least 1 for --routers.")
+    integrated = StackIntegrations(options.integrations) if options.integrations else None
     with locked_data_folder(options.data) as data:
         mqtt = gateway_addresses(
             options.gateways, options.host, options.port, options.websocket_port, options.edges
@@ -267,10 +275,14 @@ def embedded_stack(
         if url := (administered.database if administered else options.database):
             database = {"SLUICEMQ_DATABASE": url}
             options = replace(options, gateway_settings=database | dict(options.gateway_settings))
+        bootstrap = stack_kafka.connection.bootstrap
+        # A stack without gateways is for an exact backup, during which nothing may publish.
+        integration_parts = integrated.parts(data, bootstrap, mqtt) if integrated and mqtt else []
         jobs = [
             *router_names(options.routers),
             *(["sink"] if sinks else []),
             *(["admin"] if administered else []),
+            *(part.name for part in integration_parts),
         ]
         metrics = MetricsPorts(
             [*(address.node for address in mqtt), *node_ids("coordinator", options.coordinators), *jobs]
@@ -286,7 +298,9 @@ def embedded_stack(
                 supervisor.start(own_store.prepare())
             cluster = launcher.start_spark_cluster(sinks) if options.spark_workers else None
             launcher.start_data_path(broker, mqtt, sinks.store, cluster)
-            bootstrap = stack_kafka.connection.bootstrap
+            if data.integrations.exists():
+                forget_removed(stack_kafka, integrated.names if integrated else ())
+            launcher.start_integrations(integration_parts)
             if administered:
                 launcher.start(administered.part(bootstrap, sinks.urls))
             announce_sinks(
@@ -440,6 +454,14 @@ class _Launcher:
             self._start_router(name, cluster)
             supervisor.wait_for(name, router.STARTED, router.SECONDS_TO_START)
             report(f"Standby {name} is ready")
+
+    def start_integrations(self, parts: list[Part]) -> None:
+        """Wait for them, because a new integration gets no earlier message."""
+        for part in parts:
+            self.start(part)
+        for part in parts:
+            self.supervisor.wait_for(part.name, integrations.STARTED, integrations.SECONDS_TO_START)
+            self.on_event(f"Component {part.name} is running; metrics {self.metrics.urls[part.name]}")
 
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options, bootstrap = self.options, self.kafka.connection.bootstrap

@@ -1,0 +1,110 @@
+"""The worker for bridges and webhooks, and the Spark job for Kafka topics, as parts of the stack."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from collections.abc import Collection, Sequence
+from pathlib import Path
+
+from admin.clients.writing import Writer
+from admin.errors import KafkaUnavailableError
+from admin.kafka_errors import admin_errors
+from admin.stack.data_folder import DataFolder
+from admin.stack.gateway import MqttAddress
+from admin.stack.ports import LOOPBACK
+from admin.stack.spark_submit import submit_environment
+from admin.stack.stack_kafka import StackKafka
+from admin.stack.supervisor import Part
+from configuration.errors import ConfigurationError
+from configuration.integrations.bridge import BrokerUrl
+from configuration.integrations.file import read_integrations
+from configuration.integrations.values import Secret, Table
+from contracts.state_record import IntegrationState, integration_key
+from kafkaio import KafkaException
+from kafkaio.settings_log import SettingsLog
+
+WORKER, KAFKA_JOB = "integrations", "kafka-integrations"
+"""The parts' names."""
+WORKER_ID = "up"
+"""Fixed, like the stack's node ids, so that each run replaces the state records of the last."""
+STARTED = "INTEGRATING"
+"""Printed, followed by JSON, once each integration has made its first attempt."""
+SECONDS_TO_START = 600.0
+"""The Spark job takes about as long as the router."""
+_ANY_ADDRESS = ("", "0.0.0.0")  # noqa: S104  # nosec B104
+
+
+class StackIntegrations:
+    """A valid integrations file."""
+
+    def __init__(self, file: Path) -> None:
+        """Read it, and the secrets that it names; raises `ConfigurationError`."""
+        self._file = file.absolute()
+        self._tables = read_integrations(file)
+        self.names = self._tables.names
+        _check_references(self._tables)
+
+    def parts(self, data: DataFolder, kafka: str, mqtt: Sequence[MqttAddress]) -> list[Part]:
+        """Describe the processes that the file needs."""
+        data.integrations.mkdir(exist_ok=True)
+        of_worker = len(self._tables.bridge) + len(self._tables.webhook)
+        shared = ["--kafka", kafka, "--worker-id", WORKER_ID]
+        parts = [self._worker(mqtt, shared)] if of_worker else []
+        return parts + ([self._kafka_job(data, shared)] if len(self.names) > of_worker else [])
+
+    def _worker(self, mqtt: Sequence[MqttAddress], shared: list[str]) -> Part:
+        command = [sys.executable, "-m", "admin", "integrate", str(self._file), "--no-kafka-job", *shared]
+        if "url" not in self._tables.broker.model_fields_set:
+            for address in mqtt:
+                host = LOOPBACK if address.host in _ANY_ADDRESS else address.host
+                command += ["--broker", str(BrokerUrl(host, address.port))]
+        return Part(WORKER, command, (STARTED,), {"PYTHONUNBUFFERED": "1"})
+
+    def _kafka_job(self, data: DataFolder, shared: list[str]) -> Part:
+        scratch = data.integrations / "scratch"
+        shutil.rmtree(scratch, ignore_errors=True)  # Spark never cleans up after a killed run.
+        command = [
+            sys.executable,
+            "-m",
+            "admin",
+            "submit",
+            "integrations",
+            "--file",
+            str(self._file),
+            *shared,
+        ]
+        command += [
+            "--checkpoint",
+            str(data.integrations / "checkpoint"),
+            "--conf",
+            f"spark.local.dir={scratch}",
+        ]
+        return Part(KAFKA_JOB, command, (STARTED,), submit_environment(), stop_timeout=20.0)
+
+
+def _check_references(value: object) -> None:
+    match value:
+        case Secret():
+            value.read()
+        case Path() if not os.access(value, os.R_OK):
+            raise ConfigurationError(f"Cannot read {value}: check the path and its permissions.")
+        case Table() | dict():
+            for inner in dict(value).values():
+                _check_references(inner)
+
+
+def forget_removed(kafka: StackKafka, kept: Collection[str]) -> None:
+    """Delete the state records of the integrations that only an earlier run had; raises `AdminError`."""
+    with admin_errors():
+        reports = SettingsLog(kafka.connection, kafka.topics).read().reports()
+    writer = Writer(kafka.connection)
+    try:
+        for one in reports:
+            if isinstance(one, IntegrationState) and one.worker == WORKER_ID and one.name not in kept:
+                writer.write(kafka.topics.states, integration_key(one.name, one.worker), None)
+    except KafkaException as error:
+        raise KafkaUnavailableError(
+            f"Cannot write to {kafka.topics.states} ({error.args[0].str()}): try again."
+        ) from error
