@@ -12,6 +12,7 @@ from pydantic_core import ErrorDetails
 
 from configuration.errors import ConfigurationError
 from configuration.integrations.bridge import Bridge, Broker
+from configuration.integrations.kafka import FromKafka, ToKafka, check_loops
 from configuration.integrations.values import Table
 from configuration.integrations.webhook import Webhook
 from sluicemq.formats.text_files import TextFileError, read_text
@@ -35,11 +36,13 @@ class Integrations(Table):
     """How bridges and webhooks connect to SluiceMQ."""
     bridge: dict[str, Bridge] = Field(default_factory=dict)
     webhook: dict[str, Webhook] = Field(default_factory=dict)
+    to_kafka: dict[str, ToKafka] = Field(default_factory=dict)
+    from_kafka: dict[str, FromKafka] = Field(default_factory=dict)
 
     @property
     def names(self) -> list[str]:
         """Those of all integrations."""
-        return [*self.bridge, *self.webhook]
+        return [*self.bridge, *self.webhook, *self.to_kafka, *self.from_kafka]
 
     @model_validator(mode="after")
     def _has_valid_names(self) -> Self:
@@ -50,6 +53,11 @@ class Integrations(Table):
                 raise ValueError(f"the name {name[:80]!r} is invalid: use up to 64 letters, digits, - and _")
             if names.count(name) > 1:
                 raise ValueError(f"two integrations have the name {name}: give each its own")
+        return self
+
+    @model_validator(mode="after")
+    def _has_no_loop(self) -> Self:
+        check_loops(self.to_kafka, self.from_kafka)
         return self
 
 
