@@ -5,10 +5,10 @@ from __future__ import annotations
 CONNECT_PROPERTY = ("sluicemq-client", "integration")
 """A CONNECT with this user property is rejected with 0x83 unless it can have an APPLICATION's queue. Without
 authentication, it makes the client an APPLICATION."""
-ID_PROPERTY = "sluicemq-id"
+POSITION_PROPERTY = "sluicemq-position"
 """The last user property of each QoS 1 or 2 delivery from that queue."""
 TOPIC_PREFIX = "$integrations/"
-"""Exclusive subscriptions under it are always allowed, because workers elect the active one with them."""
+"""Such a client may always make exclusive subscriptions under it, by which workers elect the active one."""
 
 
 def client_id(name: str) -> str:
@@ -16,11 +16,17 @@ def client_id(name: str) -> str:
     return f"sluicemq-integration-{name}"
 
 
-def message_id(source_partition: int, source_offset: int, queue_offset: int) -> str:
-    """The value of `ID_PROPERTY`: the message's `id` header, and its offset in the client's Kafka topic."""
-    return f"{source_partition}:{source_offset}:{queue_offset}"
+def position(source_partition: int, source_offset: int, queued_at_ms: int, queue_offset: int) -> str:
+    """The value of `POSITION_PROPERTY`: the `id` header, and the record's time and offset in the client's topic."""
+    return f"{source_partition}:{source_offset}:{queued_at_ms}:{queue_offset}"
 
 
-def queue_offset(message_id: str) -> int:
-    """The last part of a `message_id`."""
-    return int(message_id.rpartition(":")[2])
+def id_and_time(position: str) -> tuple[str, int]:
+    """The id includes the time, because offsets begin again in a restored cluster."""
+    id = position.rpartition(":")[0]
+    return id, int(id.rpartition(":")[2])
+
+
+def queue_offset(position: str) -> int:
+    """The message's offset in the client's Kafka topic."""
+    return int(position.rpartition(":")[2])

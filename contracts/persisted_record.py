@@ -56,6 +56,8 @@ class Message:
     """The payload, untouched."""
     headers: Sequence[tuple[str, bytes | None]]
     """All headers of the record, as read; `publish_record` and `decode_route` read them."""
+    queued_at_ms: int = 0
+    """The record's timestamp; read only for an integration."""
 
 
 @dataclass(frozen=True, slots=True)

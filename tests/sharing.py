@@ -15,6 +15,7 @@ SEQUENCES = (
     # are last, when the other workers have finished.
     (
         "tests/live/",
+        "tests/docs/test_integrations.py",
         "tests/upgrade/",
         "tests/live/failures/",
         "tests/bench/chaos/test_run.py",

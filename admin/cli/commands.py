@@ -20,6 +20,7 @@ _COMMANDS = {
     "gateway": "gateway:gateway",
     "coordinator": "coordinator:coordinator",
     "submit": "submit:submit",
+    "integrate": "integrate:integrate",
     "admin": "administration:administration",
     "status": "status:status",
     "messages": "messages:messages",

@@ -148,6 +148,11 @@ class Supervisor:
                 f"Component {name} did not restart within {seconds:.0f} s: see {self._log(supervised)}."
             )
 
+    def has_reached(self, name: str, milestone: str) -> bool:
+        """Whether the component's current process has printed the milestone."""
+        with self._changed:
+            return milestone in self._parts[name].reached
+
     def restarts(self, name: str) -> int:
         """The component's restart count."""
         with self._changed:

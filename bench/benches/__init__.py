@@ -22,6 +22,7 @@ from bench.benches.gateway_scaling import measure_gateway_scaling
 from bench.benches.hooks import measure_hooks
 from bench.benches.ingest import measure_ingest
 from bench.benches.intake import measure_intake
+from bench.benches.integrations import measure_integrations
 from bench.benches.junk import measure_junk
 from bench.benches.latency import measure_latency
 from bench.benches.latency_large import measure_latency_large
@@ -52,6 +53,7 @@ ON_DELIVERY_STACK: dict[str, Callable[[Environment], Result]] = {
     "delivered": measure_delivered,
     "delivered-fan-in": measure_delivered_fan_in,
     "delivered-edges": measure_delivered_edges,
+    "integrations": measure_integrations,
 }
 """The benches that share `Environment.delivery_stack`. Each warms it up for the next."""
 

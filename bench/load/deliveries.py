@@ -41,7 +41,8 @@ class DeliveriesLoad:
     publish_port: int
     subscribe_port: int
     pattern: str = "clean"
-    """`clean` or `persistent`: a subscriber for each publisher. `shared`: one group. `fan-in`: one APPLICATION."""
+    """`clean` or `persistent`: a subscriber for each publisher. `shared`: one group. `fan-in`: one APPLICATION.
+    `none`: no subscriber."""
     publishers: int = 50
     window: int = 50
     """The messages of one publisher that may be undelivered or unacknowledged."""
@@ -53,6 +54,8 @@ class DeliveriesLoad:
     seconds: float = 12.0
     processes: dict[str, int] = field(default_factory=dict)
     """Whose CPU seconds to measure, each with its descendants."""
+    tree: str = ""
+    """The topics' first level; by default a new one."""
 
 
 class Client(asyncio.Protocol):
@@ -182,7 +185,7 @@ class Traffic:
 async def measure(load: DeliveriesLoad) -> Measured:
     """Warm up, measure, wait for the last messages, and remove the sessions."""
     async with connected(load) as traffic:
-        return await _observe(traffic, load)
+        return await observe(traffic, load)
 
 
 @asynccontextmanager
@@ -205,7 +208,7 @@ async def connected(load: DeliveriesLoad) -> AsyncIterator[Traffic]:
 
     async def publisher(number: int) -> Publisher:
         client = await connect(load.publish_port, f"to{name}n{number}", is_clean)
-        return Publisher(client, number, f"{name}/{number}", load)
+        return Publisher(client, number, f"{load.tree or name}/{number}", load)
 
     subscribers = await _gather(map(subscriber, filters))
     traffic = Traffic(await _gather(map(publisher, range(load.publishers))), load)
@@ -220,14 +223,18 @@ async def connected(load: DeliveriesLoad) -> AsyncIterator[Traffic]:
 
 def _filters(load: DeliveriesLoad, name: str) -> dict[str, str]:
     """Each subscriber's filter, by client id."""
+    tree = load.tree or name
+    if load.pattern == "none":
+        return {}
     if load.pattern == "fan-in":
-        return {f"{APPLICATION_PREFIX}{name}": f"{name}/+"}
+        return {f"{APPLICATION_PREFIX}{name}": f"{tree}/+"}
     if load.pattern == "shared":
-        return {f"{name}n{number}": f"$share/g/{name}/+" for number in range(_SHARE_MEMBERS)}
-    return {f"{name}n{number}": f"{name}/{number}" for number in range(load.publishers)}
+        return {f"{name}n{number}": f"$share/g/{tree}/+" for number in range(_SHARE_MEMBERS)}
+    return {f"{name}n{number}": f"{tree}/{number}" for number in range(load.publishers)}
 
 
-async def _observe(traffic: Traffic, load: DeliveriesLoad) -> Measured:
+async def observe(traffic: Traffic, load: DeliveriesLoad) -> Measured:
+    """Warm up, measure, and wait for the last messages."""
     await traffic.run(load.warm_up)
     before = {name: tree_cpu_seconds(pid) for name, pid in load.processes.items()}
     traffic.latencies.clear()

@@ -96,4 +96,6 @@ class Bridge(Broker):
     """Whether MQTT 3.1.1 first tries Mosquitto's bridge flag."""
     max_in_flight: int = Field(1_000, ge=1, le=10_000)
     """Unacknowledged publishes to the remote broker."""
+    max_disconnects: int | None = Field(None, ge=1)
+    """A message is diverted when the remote broker has closed this many connections on it. By default it waits."""
     dead_letter_topic: Topic | None = None

@@ -10,10 +10,10 @@ from pydantic import Field, PlainValidator, ValidationInfo, model_validator
 from configuration.integrations.values import ONE_OR_MORE, Pattern, Secret, Tls, Topic
 from sluicemq.formats.patterns import Template
 
-FIELDS = ("topic", "id", "qos", "content_type")
+FIELDS = ("topic", "id", "time", "qos", "content_type")
 """The placeholders besides named levels and user properties."""
 PROPERTY_PREFIX = "property."
-MAX_RAW_BATCH = 200
+MAX_RAW_BATCH = 100
 """A raw batch lists its ids in a header, which servers commonly limit to 8 KiB."""
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _RESERVED_HEADER = re.compile(

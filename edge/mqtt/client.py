@@ -1,4 +1,4 @@
-"""The client side of a connection, for tests, the demo and load generators."""
+"""The client side of a connection, for integrations, the demo, tests and load generators."""
 
 from collections.abc import Sequence
 from typing import ClassVar

@@ -5,7 +5,6 @@ per receiver.
 """
 
 import math
-from dataclasses import replace
 from functools import lru_cache
 
 from edge.mqtt.primitives import encode_topic, encode_variable
@@ -123,8 +122,7 @@ class OutgoingMessage:
         if properties is NO_PROPERTIES and not subscription_ids and remaining is None and not alias:
             return b"\0"
         expiry = properties.message_expiry_interval if self.expires_at is None else remaining
-        mine = replace(
-            properties,
+        mine = properties.changed(
             topic_alias=alias or None,  # never the publisher's [MQTT-3.3.2-7], never 0 [MQTT-3.3.2-8]
             subscription_identifiers=subscription_ids,  # [MQTT-3.3.4-3]
             message_expiry_interval=expiry,

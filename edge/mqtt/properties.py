@@ -88,13 +88,26 @@ class Properties:
     shared_subscription_available: int | None = None
     """0 when the server does not support shared subscriptions."""
 
+    def changed(self, **values: Any) -> "Properties":
+        """A copy with other values. Unlike ``dataclasses.replace``, it spends no time on absent properties."""
+        present = {
+            name: one for name, one in (self.__dict__ | values).items() if one is not None and one != ()
+        }
+        return _with_only(present) if present else NO_PROPERTIES
+
     def __repr__(self) -> str:
         return (
             f"Properties({', '.join(f'{name}={value!r}' for name, value in self.__dict__.items() if value)})"
         )
 
 
-NO_PROPERTIES = Properties()
+def _with_only(values: dict[str, Any]) -> Properties:
+    properties = Properties.__new__(Properties)
+    properties.__dict__.update(values)
+    return properties
+
+
+NO_PROPERTIES = _with_only({})
 """The shared value of packets without properties."""
 
 
@@ -182,6 +195,7 @@ PROPERTY_TABLE: tuple[PropertyRow, ...] = (
 )
 
 _ROWS = {row.identifier: row for row in PROPERTY_TABLE}
+_ROWS_BY_NAME = {row.name: row for row in PROPERTY_TABLE}
 
 
 def read_properties(cursor: PacketCursor, place: int) -> Properties:
@@ -204,9 +218,7 @@ def read_properties(cursor: PacketCursor, place: int) -> Properties:
     for name, value in values.items():
         if type(value) is list:
             values[name] = tuple(value)
-    properties = Properties.__new__(Properties)
-    properties.__dict__.update(values)
-    return properties
+    return _with_only(values)
 
 
 def _read_property(cursor: PacketCursor, place: int, values: dict[str, Any]) -> None:
@@ -240,8 +252,9 @@ def encode_properties(properties: Properties, place: int) -> bytes:
 def encode_property_fields(properties: Properties, place: int) -> bytes:
     """Encode properties without the length prefix."""
     parts: list[bytes] = []
-    for row in PROPERTY_TABLE:
-        value = getattr(properties, row.name)
+    values = properties.__dict__
+    for row in sorted(map(_ROWS_BY_NAME.__getitem__, values)):
+        value = values[row.name]
         if value is None or (value == () and row.repeatable):
             continue
         if place not in row.places:

@@ -20,14 +20,16 @@ from ohmqtt.property import MQTTAuthProps, MQTTConnectProps
 from admin.stack.embedded import Stack
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from identity.answers import ClientType
+from identity.answers import ClientType, Rules
+from identity.credentials import BasicCredentials
 from identity.database import open_database
 from identity.imports.mosquitto.migration import import_mosquitto
 from identity.passwords import hash_password
 from identity.stored_credentials import StoredCredentials
+from tests.admin.integrations.systems import HttpEndpoint, integrating
 from tests.identity.providers.tokens import signed
 from tests.live.conftest import Connecting
-from tests.live.peers import TIMEOUT, V3_1_1, V5, sibling, within
+from tests.live.peers import TIMEOUT, V3_1_1, V5, eventually, sibling, within
 from tests.live.raw import Raw
 from tests.live.secured import PASSWORD, Secured, secured_gateways
 from tests.live.test_foreign_clients import PahoClient
@@ -268,3 +270,32 @@ async def test_a_mosquitto_deny_line_withholds_on_every_path(secured, connect, u
     for peer in (peers[0], peers[2], peers[3]):
         await peer.subscribe(secret, allowed)
         assert await peer.payloads_until("retained") == []
+
+
+async def test_an_integration_needs_an_applications_login_and_keeps_its_queue_without(
+    secured, connect, tmp_path, unique, monkeypatch
+):
+    name = unique("hook")
+    with closing(open_database(secured.database)) as database:
+        rules = Rules(subscribe=(f"(?filter){name}/#", "(?filter)$integrations/#"))
+        login = {"username": name, "password_hash": hash_password(PASSWORD.encode())}
+        StoredCredentials(database).add(
+            BasicCredentials(name=name, client_type=ClientType.APPLICATION, rules=rules, **login)
+        )
+    monkeypatch.setenv("PASSWORD", PASSWORD)
+    publisher = await connect(secured.plain[0], user_name="ann", password=PASSWORD.encode())
+
+    def worker(user, *filters):
+        text = f'[webhook.{name}]\nurl = "{endpoint.url}"\nfilters = {[name, *filters]}'
+        return integrating(
+            tmp_path, secured.plain[1], text, f'username = "{user}"\npassword.env = "PASSWORD"'
+        )
+
+    with HttpEndpoint() as endpoint:
+        async with worker(name, "other") as stats:
+            await eventually(lambda: "'other': not authorized" in stats.last_error, "the rules apply")
+        await publisher.publish(name, "queued")
+        async with worker("ann") as stats:
+            assert "of the type APPLICATION" in stats.last_error
+        async with worker(name):
+            await eventually(endpoint.documents, "the queued message")

@@ -25,7 +25,7 @@ def outgoing_message(record: PublishRecord, now: float, tag: object = None) -> O
 
 
 def _packet_properties(properties: MessageProperties) -> Properties:
-    return Properties(
+    return _NO_PACKET_PROPERTIES.changed(
         payload_format_indicator=properties.payload_format,
         content_type=properties.content_type,
         response_topic=properties.response_topic,

@@ -68,6 +68,8 @@ class SessionHandle:
     """Whether the session had an expiry at CONNECT, or was resumed. A DISCONNECT does not change it."""
     warning: str = ""
     """Shown to administrators with the session."""
+    is_integration: bool = False
+    """Whether its CONNECT says so (contracts.integration_session)."""
     id: str = field(default_factory=new_connection_id)
     """The connection id, unique in the cluster."""
     phase: Phase = Phase.HELD

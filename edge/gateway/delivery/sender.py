@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 
 from contracts import publish_record
+from contracts.integration_session import POSITION_PROPERTY, position
 from contracts.persisted_record import Message, packet_id
 from contracts.retained_record import is_copy
 from contracts.routed_record import Route
@@ -64,6 +65,7 @@ class Sender:
         restored = by_offset(connection.handle.packet_ids if connection.handle else ())
         self.id_of = (lambda offset: restored.get(offset) or packet_id(offset)) if restored else packet_id
         """The packet id of the message at an offset."""
+        self.sends_positions = connection.handle is not None and connection.handle.is_integration
         self._is_waiting = False
         self._uncertain_sent = 0
         self._loop = asyncio.get_running_loop()
@@ -175,9 +177,12 @@ class Sender:
         if is_behind and not was_sent:  # a lost node has left it out too
             return None
         now = self._loop.time()
+        outgoing = outgoing_message(record, now, message.offset)
+        if self.sends_positions:
+            _add_position(outgoing, message)
         return self.connection.core.deliver_as(
             self.id_of(message.offset),
-            outgoing_message(record, now, message.offset),
+            outgoing,
             qos,
             # [MQTT-3.3.1-12], [MQTT-3.3.1-13]; a copy of a retained message has it always, [MQTT-3.3.1-8] of 3.1.1
             is_copy(message.source_partition) or (record.retain and subscription.retain_as_published),
@@ -185,6 +190,12 @@ class Sender:
             dup=dup,
             now=now,
         )
+
+
+def _add_position(outgoing: OutgoingMessage, message: Message) -> None:
+    value = position(message.source_partition, message.source_offset, message.queued_at_ms, message.offset)
+    pairs = *outgoing.properties.user_properties, (POSITION_PROPERTY, value)
+    outgoing.properties = outgoing.properties.changed(user_properties=pairs)
 
 
 def _as_routed(

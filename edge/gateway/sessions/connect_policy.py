@@ -5,7 +5,9 @@ from __future__ import annotations
 import logging
 import uuid
 
+from contracts.integration_session import CONNECT_PROPERTY
 from contracts.publish_record import connection_headers
+from contracts.session_event import APPLICATION
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_handle import SessionHandle
@@ -41,12 +43,16 @@ class ConnectPolicy:
             return ReasonCode.PACKET_TOO_LARGE
         return self._handle(connection, packet)
 
-    def _handle(self, connection: Connection, packet: Connect) -> SessionHandle:
+    def _handle(self, connection: Connection, packet: Connect) -> SessionHandle | ReasonCode:
         client_id, proven = connection.client_id, connection.client_type
+        if is_integration := CONNECT_PROPERTY in packet.properties.user_properties:
+            proven = proven or APPLICATION
         types = self._types if proven is None else self._types.proven(proven)
-        expiry = (
-            self._longest.of_connect(packet) if self._context.has_store and types.can_keep(client_id) else 0
-        )
+        can_keep = self._context.has_store and types.can_keep(client_id)
+        if is_integration and not (can_keep and proven == APPLICATION):
+            # As a DEVICE it would lose its queue now, and the oldest messages of each later outage.
+            return ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR
+        expiry = self._longest.of_connect(packet) if can_keep else 0
         return SessionHandle(
             client_id,
             types.of(client_id),
@@ -56,7 +62,8 @@ class ConnectPolicy:
             requested_expiry=packet.properties.session_expiry_interval,
             max_expiry=self._longest.named,
             is_persistent=expiry > 0,
-            warning=types.warning(client_id, expiry > 0),
+            warning="" if is_integration else types.warning(client_id, expiry > 0),
+            is_integration=is_integration,
         )
 
 

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 
+from contracts.integration_session import TOPIC_PREFIX
 from contracts.link.port import Link, Result
 from contracts.link.subscriptions import CheckClaim, Holder
 from contracts.session_event import Subscription
@@ -24,7 +25,7 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from sluicemq.formats.topics import is_exclusive, parse_exclusive
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive, parse_exclusive
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +54,7 @@ class Exclusive:
         invalid: dict[str, int] = {}
         wanted = []
         for filter in dict.fromkeys(filters):
-            if not self._is_enabled or not _is_valid(filter):
+            if not (self._is_enabled or _is_election(connection, filter)) or not _is_valid(filter):
                 invalid[filter] = ReasonCode.TOPIC_FILTER_INVALID
             elif not self._registry.local.holds(connection, filter):
                 wanted.append(filter)
@@ -74,6 +75,11 @@ class Exclusive:
 
     async def _claim(self, connection: Connection, filter: str) -> bool:
         writer, claim = self._writer, Subscription(filter, HELD)
+        if _is_election(connection, filter):
+            # A standby keeps asking, and any record in the subscription log causes a rollover of the router.
+            answer = await ask(self._link, CheckClaim(connection.client_id, filter))
+            if answer.holder is Holder.OTHER:
+                return False
         if not _is_open(connection):
             return False
         reported: Result = await reply(partial(writer.report_claim, connection, claim))
@@ -125,6 +131,11 @@ def unwrapped(wanted: packets.Subscription) -> packets.Subscription:
     """The subscription that delivers messages: for an exclusive one, that to the filter without its prefix."""
     plain = parse_exclusive(wanted.filter)
     return replace(wanted, filter=plain) if plain else wanted
+
+
+def _is_election(connection: Connection, filter: str) -> bool:
+    handle = connection.handle
+    return filter.startswith(EXCLUSIVE_PREFIX + TOPIC_PREFIX) and handle is not None and handle.is_integration
 
 
 def _is_open(connection: Connection) -> bool:

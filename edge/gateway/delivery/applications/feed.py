@@ -191,6 +191,7 @@ class ApplicationFeed:
                 route.filter,
                 value,
                 headers,
+                record.timestamp()[1] if self._sender.sends_positions else 0,
             )
             if self._unknown and offset < self._replay_end:
                 self._unknown -= 1

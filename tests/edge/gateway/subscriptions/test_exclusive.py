@@ -111,3 +111,21 @@ def test_exclusive_and_plain_filters_are_unsubscribed_together():
         assert ended_together(filter, ["a", FILTER]) == ("a", FILTER)
     assert ended_together("a", ["a"]) == ("a",)
     assert ended_together(FILTER, ["a"]) == (FILTER,)
+
+
+@pytest.mark.parametrize("is_integration", [False, True])
+async def test_only_integrations_hold_elections_while_the_setting_is_off(client, is_integration):
+    edge, election = Harness(), "$exclusive/$integrations/a/active"
+    client.handle.is_integration = is_integration
+    edge.ask(client, election, FILTER)
+    await idle()
+    invalid = ReasonCode.TOPIC_FILTER_INVALID
+    assert client.answers == [[1 if is_integration else invalid, invalid]]
+
+
+async def test_a_standby_writes_nothing_while_it_waits(edge, client):
+    client.handle.is_integration = True
+    edge.coordinator.write("other", election := "$exclusive/$integrations/a/active", "gw2")
+    edge.ask(client, election)
+    await idle()
+    assert (client.answers, edge.log.records, edge.told) == ([[ReasonCode.QUOTA_EXCEEDED]], [], [])

@@ -1,0 +1,181 @@
+"""One MQTT connection of the worker, with manual acknowledgements.
+
+It never stops reading: the acknowledgements that free its memory arrive on the same socket as new messages.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import TypeVar, cast
+
+from admin.integrations.errors import ConnectionEndedError, IntegrationError
+from edge.mqtt.client import ClientConnection
+from edge.mqtt.events import (
+    ConnAckReceived,
+    ConnectionEnded,
+    DeliveryCompleted,
+    PublishReceived,
+    SubAckReceived,
+)
+from edge.mqtt.packets import ConnAck, Connect, Publish, Subscription
+from edge.mqtt.reason_codes import ReasonCode
+
+_Result = TypeVar("_Result")
+
+ANSWER_SECONDS = 60.0
+"""How long a broker that still answers pings may take for a CONNACK, a SUBACK or the next PUBACK."""
+
+
+def reason_text(code: int) -> str:
+    """A failure's reason code in words."""
+    return f"{ReasonCode(code).name.replace('_', ' ').lower()} ({code:#04x})"
+
+
+class Connection(asyncio.Protocol):
+    """`Endpoint.connect` opens it. After using `core`, call `flush_soon`."""
+
+    def __init__(self, name: str, packet: Connect, on_publish: Callable[[Connection, Publish], None]) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.name, self.is_bridge = name, packet.is_bridge
+        self.core = ClientConnection(packet)
+        self.accepted: asyncio.Future[ConnAck] = self._loop.create_future()
+        self.ended: asyncio.Future[IntegrationError | None] = self._loop.create_future()
+        """Its result is None after `close`."""
+        self.on_completed: Callable[[DeliveryCompleted], None] = lambda _event: None
+        self.on_writable: Callable[[], None] = lambda: None
+        """Called before each write, to add publishes to it."""
+        self.is_writable = True
+        self._on_publish = on_publish
+        self._keep_alive = packet.keep_alive
+        self._transport: asyncio.Transport | None = None
+        self._subacks: dict[int, asyncio.Future[tuple[int, ...]]] = {}
+        self._heard_at = self._completed_at = self._loop.time()
+        self._is_flushing = False
+
+    async def answer(self, future: asyncio.Future[_Result]) -> _Result:
+        """Wait for the broker; raises `IntegrationError`."""
+        await asyncio.wait((future, self.ended), timeout=ANSWER_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+        if future.done():
+            return future.result()
+        unanswered = IntegrationError(f"{self.name} did not answer")
+        self.abort(unanswered)
+        raise self.ended.result() or unanswered
+
+    async def subscribe(self, subscriptions: Sequence[Subscription]) -> tuple[int, ...]:
+        """The SUBACK's reason codes; raises `IntegrationError`."""
+        suback = self._loop.create_future()
+        if not self.ended.done():
+            self._subacks[self.core.subscribe(subscriptions)] = suback
+            self.flush_soon()
+        return await self.answer(suback)
+
+    async def require(self, subscriptions: Sequence[Subscription]) -> None:
+        """Subscribe; raises `IntegrationError` unless each filter gets its QoS."""
+        codes = await self.subscribe(subscriptions) if subscriptions else ()
+        for wanted, code in zip(subscriptions, codes, strict=False):
+            if not wanted.qos <= code <= ReasonCode.GRANTED_QOS_2:
+                reason = reason_text(code) if code else "it grants only QoS 0"
+                raise IntegrationError(f"{self.name} rejected the filter {wanted.filter!r}: {reason}")
+
+    async def wait(self) -> None:
+        """Return after `close`; raises `IntegrationError` if the connection ends otherwise."""
+        if error := await asyncio.shield(self.ended):
+            raise error
+
+    def flush_soon(self) -> None:
+        """Write everything of this event loop iteration at once."""
+        if not self._is_flushing:
+            self._is_flushing = True
+            self._loop.call_soon(self._flush)
+
+    def close(self) -> None:
+        """Send the last acknowledgements and DISCONNECT."""
+        if not self.ended.done():
+            self.ended.set_result(None)
+            self.core.disconnect()
+            self._write()
+            # The broker closes first: closing with unread input resets the connection, and can lose what was written.
+            self._loop.call_later(self._keep_alive, self._drop)
+
+    def abort(self, error: IntegrationError) -> None:
+        """End the connection, and handle nothing more of what it has received."""
+        if not self.ended.done():
+            self.ended.set_result(error)
+            self._drop()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Send the CONNECT."""
+        self._transport = cast(asyncio.Transport, transport)
+        self._write()
+
+    def data_received(self, data: bytes) -> None:
+        """Handle the broker's packets."""
+        self._heard_at = self._loop.time()
+        self.core.receive_data(data, self._heard_at)
+        self._handle_events()
+        self.flush_soon()
+
+    def connection_lost(self, _exc: Exception | None) -> None:
+        """End the connection."""
+        self.core.receive_eof(self._loop.time())
+        self._handle_events()
+
+    def pause_writing(self) -> None:
+        """Keep further publishes out of the socket's buffer."""
+        self.is_writable = False
+
+    def resume_writing(self) -> None:
+        """Undo `pause_writing`."""
+        self.is_writable = True
+        self.flush_soon()
+
+    def _handle_events(self) -> None:
+        for event in self.core.events_received():
+            if self.ended.done():
+                return
+            if type(event) is PublishReceived:
+                self._on_publish(self, event.packet)
+            elif type(event) is DeliveryCompleted:
+                self._completed_at = self._heard_at
+                self.on_completed(event)
+            elif type(event) is SubAckReceived:
+                self._subacks.pop(event.packet.packet_id).set_result(event.packet.reason_codes)
+            elif type(event) is ConnAckReceived:
+                self._keep_alive = event.packet.properties.server_keep_alive or self._keep_alive
+                self._loop.call_later(self._keep_alive / 2, self._watch)
+                self.accepted.set_result(event.packet)
+            elif type(event) is ConnectionEnded:
+                self.abort(self._end_of(event.reason_code))
+
+    def _end_of(self, code: int | None) -> ConnectionEndedError:
+        what = "closed the connection" if self.accepted.done() else "did not accept the connection"
+        return ConnectionEndedError(f"{self.name} {what}" + (f": {reason_text(code)}" if code else ""), code)
+
+    def _watch(self) -> None:
+        """Ping even while sending, because QoS 0 proves nothing about the link."""
+        now = self._loop.time()
+        if now - self._heard_at > 1.5 * self._keep_alive:
+            self.abort(IntegrationError(f"{self.name} does not answer pings"))
+        elif not self.core.in_flight:
+            self._completed_at = now
+        elif now - self._completed_at > ANSWER_SECONDS + self._keep_alive:
+            self.abort(IntegrationError(f"{self.name} does not acknowledge messages"))
+        if not self.ended.done():
+            self.core.ping(now)
+            self.flush_soon()
+            self._loop.call_later(self._keep_alive / 2, self._watch)
+
+    def _flush(self) -> None:
+        self._is_flushing = False
+        if not self.ended.done() and self.is_writable:
+            self.on_writable()
+        self._write()
+
+    def _write(self) -> None:
+        if (frames := self.core.data_to_send()) and self._transport and not self._transport.is_closing():
+            self._transport.write(b"".join(frames))
+
+    def _drop(self) -> None:
+        if self._transport:
+            self._transport.abort()

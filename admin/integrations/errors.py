@@ -1,0 +1,26 @@
+"""Errors of bridges and webhooks. Their messages appear in the status, so they never contain a secret.
+
+IntegrationError           the attempt has failed, and is repeated
+├── ConnectionEndedError   a broker has rejected or closed the connection
+└── RejectedError          no attempt can deliver this message
+"""
+
+from __future__ import annotations
+
+from admin.errors import AdminError
+
+
+class IntegrationError(AdminError):
+    """An attempt has failed."""
+
+
+class ConnectionEndedError(IntegrationError):
+    """A broker has rejected or closed the connection, with this reason code or none."""
+
+    def __init__(self, message: str, reason_code: int | None) -> None:
+        super().__init__(message)
+        self.reason_code = reason_code
+
+
+class RejectedError(IntegrationError):
+    """A message belongs on the dead-letter topic."""

@@ -1,0 +1,147 @@
+"""Runs a bridge or webhook for as long as this worker is its active one.
+
+    connect ─► stand by ─► resume the session ─► forward
+       ▲                                            │
+       └──── either connection to SluiceMQ ends ────┘
+
+The active worker is the one that holds an exclusive subscription, on a connection of its own. Safety does not depend on
+that: the session has one connection at a time, and keeps what is unacknowledged.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from typing import NoReturn
+
+from admin.integrations.connection import Connection, reason_text
+from admin.integrations.endpoint import Endpoint
+from admin.integrations.errors import ConnectionEndedError, IntegrationError
+from admin.integrations.receiver import Message
+from admin.integrations.retries import keep_trying, until_first
+from admin.integrations.session import Session
+from configuration.integrations.bridge import Broker
+from contracts import integration_session
+from contracts.session_event import NEVER
+from edge.mqtt.packets import Connect, Subscription
+from edge.mqtt.properties import Properties
+from edge.mqtt.protocol import ProtocolVersion
+from edge.mqtt.reason_codes import FAILURE, ReasonCode
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX
+from telemetry.integrations import STANDBY, STARTING, STOPPED, IntegrationStats
+
+STANDBY_SECONDS = 1.0
+"""How often a standby asks for the exclusive subscription."""
+_DECLARATION = Properties(user_properties=(integration_session.CONNECT_PROPERTY,))
+
+
+class Integration(ABC):
+    """The side of a bridge or webhook that faces SluiceMQ. Constructors raise `ConfigurationError`."""
+
+    def __init__(
+        self,
+        stats: IntegrationStats,
+        broker: Broker,
+        subscriptions: Sequence[Subscription],
+        dead_letter_topic: str | None,
+    ) -> None:
+        self.stats = stats
+        self.client_id = integration_session.client_id(stats.name)
+        self._gateways = Endpoint(broker)
+        self._subscriptions = subscriptions
+        self._topics = f"{integration_session.TOPIC_PREFIX}{stats.name}"
+        self._dead_letter_topic = dead_letter_topic or f"{self._topics}/dead-letters"
+        # The same for all attempts, so that a takeover frees the claim that was left on a lost gateway.
+        self._claimant = f"{self.client_id}-{secrets.token_hex(4)}"
+        self.session = Session(self._accept, stats, self._dead_letter_topic)
+        self._is_active = False
+
+    @abstractmethod
+    def _clear(self) -> None:
+        """Forget the accepted messages."""
+
+    @abstractmethod
+    def _accept(self, message: Message) -> None:
+        """Queue a message of the session, or drop it."""
+
+    @abstractmethod
+    async def _forward(self) -> None:
+        """Deliver and settle the accepted messages until cancelled."""
+
+    @abstractmethod
+    async def check_target(self) -> str:
+        """Connect to the other system without sending a message, and name it; raises `IntegrationError`."""
+
+    def backlog(self, end_offset: Callable[[], int]) -> int | None:
+        """An upper bound of the waiting messages, given the end of the session's Kafka topic. Any thread may ask."""
+        if not self._is_active:
+            return None
+        offset = self.session.receiver.offset
+        return 0 if offset is None else max(0, end_offset() - offset)
+
+    async def check_broker(self) -> str:
+        """Try the login and the filters without touching the session; raises `IntegrationError`."""
+        with closing(await self._connect_claimant()) as connection:
+            await self._claim(connection)
+            await connection.require(
+                [Subscription(one.filter, retain_handling=2) for one in self._subscriptions]
+            )
+        return f"SluiceMQ at {connection.name}"
+
+    async def run(self) -> NoReturn:
+        """Run until cancelled."""
+        try:
+            await keep_trying(self._attempt, self.stats, "broker")
+        finally:
+            self.stats.role = STOPPED
+
+    async def _attempt(self, connected: Callable[[], None]) -> None:
+        with closing(await self._connect_claimant()) as claimant:
+            while not await self._claim(claimant):
+                self.stats.role = STANDBY
+                self.stats.recovered("broker")
+                await asyncio.sleep(STANDBY_SECONDS)
+            self.stats.role = STARTING
+            await until_first(claimant.wait(), self._serve(connected))
+
+    async def _serve(self, connected: Callable[[], None]) -> NoReturn:
+        while True:  # a full receiver asks for a new connection
+            window = self.session.receiver.next_window
+            session = self.session = Session(self._accept, self.stats, self._dead_letter_topic)
+            properties = _DECLARATION.changed(session_expiry_interval=NEVER, receive_maximum=window)
+            packet = Connect(self.client_id, ProtocolVersion.V5, clean_start=False, properties=properties)
+            try:
+                with closing(await self._gateways.connect(packet, session.receive)) as connection:
+                    session.attach(connection)
+                    await connection.require(self._subscriptions)
+                    self._is_active = True
+                    connected()
+                    await until_first(connection.wait(), self._forward())
+            finally:
+                self._is_active = False
+                self._clear()
+
+    async def _connect_claimant(self) -> Connection:
+        try:
+            return await self._gateways.connect(
+                Connect(self._claimant, ProtocolVersion.V5, properties=_DECLARATION)
+            )
+        except ConnectionEndedError as error:
+            if error.reason_code != ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR:
+                raise
+            raise IntegrationError(
+                "SluiceMQ cannot queue messages for this login: [broker] needs credentials of the type APPLICATION, "
+                "and the cluster a session store"
+            ) from None
+
+    async def _claim(self, connection: Connection) -> bool:
+        topic = f"{self._topics}/active"
+        [code] = await connection.subscribe([Subscription(EXCLUSIVE_PREFIX + topic)])
+        if code < FAILURE or code == ReasonCode.QUOTA_EXCEEDED:
+            return code < FAILURE
+        is_old = code == ReasonCode.TOPIC_FILTER_INVALID
+        remedy = "upgrade the gateway" if is_old else f"allow {self._topics}/# in the login's rules"
+        raise IntegrationError(f"{connection.name} answered {reason_text(code)} for {topic}: {remedy}")

@@ -1,0 +1,146 @@
+"""Holds a connection's messages until they are finished, and only then acknowledges them (I20)."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from admin.integrations.connection import Connection
+from contracts.integration_session import POSITION_PROPERTY, queue_offset
+from edge.mqtt.packets import Publish
+from edge.mqtt.properties import NO_PROPERTIES, Properties
+from telemetry.integrations import IntegrationStats
+
+WINDOW = 1_000
+"""The Receive Maximum, unless the messages are large."""
+MAX_HELD_BYTES = 16 << 20
+"""Of QoS 1. QoS 0 has half as much."""
+_MESSAGE_BYTES, _PROPERTY_BYTES = 600, 200  # of Python objects
+_IDLE_SECONDS = 1.0
+
+
+@dataclass(slots=True, eq=False)
+class Message:
+    """A received message. Call `finish` exactly once."""
+
+    packet: Publish
+    position: str | None
+    """The value of `POSITION_PROPERTY`, which is removed from the packet; None at QoS 0 and from a remote broker."""
+    expires_at: float | None
+    """By `time.monotonic`."""
+    size: int
+    receiver: Receiver
+    is_finished: bool = False
+
+    def finish(self) -> None:
+        """Release it, because the other system or the dead-letter topic has it, or it is not to be forwarded."""
+        self.is_finished = True
+        self.receiver.release(self)
+
+
+class Receiver:
+    """For one connection.
+
+    MQTT limits only the number of unacknowledged messages. If they exceed `MAX_HELD_BYTES`, all further ones are left
+    with the broker, which sends them again on the next connection.
+    """
+
+    def __init__(
+        self, forward: Callable[[Message], None], stats: IntegrationStats, *, is_local: bool
+    ) -> None:
+        self._forward, self._stats, self._is_local = forward, stats, is_local
+        self._connection: Connection
+        self._held: deque[Message] = deque()
+        self._count = self._held_bytes = self._qos_0_bytes = 0
+        self._is_full = False
+        self._position: str | None = None
+        self._emptied_at = 0.0
+        self.next_window = WINDOW
+        """The Receive Maximum for the next connection."""
+        self.is_empty = asyncio.Event()
+        self.is_empty.set()
+
+    @property
+    def held(self) -> int:
+        """The number of unacknowledged messages."""
+        return len(self._held)
+
+    @property
+    def offset(self) -> int | None:
+        """About where it is in its Kafka topic; None if nothing waits. Any thread may ask."""
+        is_busy = self._held or time.monotonic() - self._emptied_at < _IDLE_SECONDS
+        return queue_offset(position) if is_busy and (position := self._position) else None
+
+    async def caught_up(self) -> None:
+        """Return when the broker has no backlog, which would refill the window at once."""
+        while True:
+            await self.is_empty.wait()
+            count = self._count
+            await asyncio.sleep(_IDLE_SECONDS)
+            if self._count - count < WINDOW / 10 and self.is_empty.is_set():
+                return
+
+    def receive(self, connection: Connection, packet: Publish) -> None:
+        """Forward a message if there is room for it."""
+        self._connection = connection
+        message = self._message(packet)
+        if not packet.qos:
+            if self._qos_0_bytes >= MAX_HELD_BYTES / 2:
+                self._stats.dropped += 1
+                return
+            self._qos_0_bytes += message.size
+        elif self._is_full:
+            return
+        elif self._held_bytes >= MAX_HELD_BYTES:
+            self._is_full, self.next_window = True, min(WINDOW, 1 + len(self._held) // 2)
+            return
+        else:
+            if not self._held:
+                self._position = message.position
+            self._held.append(message)
+            self._held_bytes += message.size
+        self._count += 1
+        self.is_empty.clear()
+        self._forward(message)
+
+    def release(self, message: Message) -> None:
+        """Acknowledge what is finished, in the order of arrival [MQTT-4.6.0-2]."""
+        held, connection = self._held, self._connection
+        if not message.packet.qos:
+            self._qos_0_bytes -= message.size
+        while held and held[0].is_finished:
+            first = held.popleft()
+            self._held_bytes -= first.size
+            connection.core.confirm_publish(first.packet.packet_id)
+            connection.flush_soon()
+        if held:
+            self._position = held[0].position
+            return
+        if message.packet.qos:
+            self._emptied_at = time.monotonic()
+        if not self._qos_0_bytes:
+            self.is_empty.set()
+        if self._is_full:
+            connection.close()
+
+    def _message(self, packet: Publish) -> Message:
+        properties, position, expires_at = packet.properties, None, None
+        pairs = properties.user_properties
+        if self._is_local and packet.qos and pairs and pairs[-1][0] == POSITION_PROPERTY:
+            position = pairs[-1][1]
+            properties = packet.properties = properties.changed(user_properties=pairs[:-1])
+        size = _MESSAGE_BYTES + len(packet.topic) + len(packet.payload)
+        if properties is not NO_PROPERTIES:
+            size += _size(properties)
+            if properties.message_expiry_interval is not None:
+                expires_at = time.monotonic() + properties.message_expiry_interval
+        return Message(packet, position, expires_at, size, self)
+
+
+def _size(properties: Properties) -> int:
+    values = properties.content_type, properties.response_topic, properties.correlation_data
+    pairs = (_PROPERTY_BYTES + len(name) + len(value) for name, value in properties.user_properties)
+    return sum(len(value) for value in values if value) + sum(pairs)

@@ -1,0 +1,82 @@
+"""An integration's connection to its persistent session, through which it also publishes dead letters."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from admin.integrations.connection import Connection
+from admin.integrations.documents import document_of
+from admin.integrations.errors import IntegrationError
+from admin.integrations.receiver import Message, Receiver
+from admin.integrations.sender import EXPIRED, Publication, Sender
+from edge.mqtt.packets import Publish
+from edge.mqtt.properties import Properties
+from edge.mqtt.wire import UNLIMITED_PACKET_SIZE
+from telemetry.integrations import IntegrationStats
+
+DEAD_LETTER_PROPERTY = "sluicemq-dead-letter"
+"""Its value is `<id> <part>/<parts>`."""
+_HEADER_BYTES = 128  # of a dead letter's packet, besides its topic
+
+
+class Session:
+    """What is unfinished when its connection ends is forgotten: its broker sends it again."""
+
+    def __init__(
+        self, forward: Callable[[Message], None], stats: IntegrationStats, dead_letter_topic: str
+    ) -> None:
+        self._stats, self._dead_letter_topic = stats, dead_letter_topic
+        self._connection: Connection
+        self.receiver = Receiver(forward, stats, is_local=True)
+        self.sender = Sender()
+
+    def receive(self, connection: Connection, packet: Publish) -> None:
+        """Take a message, which can arrive together with the CONNACK, and so before `attach`."""
+        self._connection = connection
+        self.receiver.receive(connection, packet)
+
+    def attach(self, connection: Connection) -> None:
+        """Begin to publish."""
+        self._connection = connection
+        self.sender.attach(connection)
+
+    def settle(self, message: Message, rejection: str | None) -> None:
+        """Finish a message that the other system has, or divert one that it will never accept."""
+        if rejection is None:
+            self._stats.forwarded += 1
+            message.finish()
+        elif rejection is EXPIRED or DEAD_LETTER_PROPERTY in dict(message.packet.properties.user_properties):
+            self.drop(message)  # two integrations would otherwise pass a dead letter back and forth
+        else:
+            self._stats.note(f"a message goes to the dead-letter topic: {rejection}")
+            self._divert(message, rejection)
+
+    def drop(self, message: Message) -> None:
+        """Finish a message without forwarding it."""
+        self._stats.dropped += 1
+        message.finish()
+
+    def _divert(self, message: Message, reason: str) -> None:
+        document, topic = document_of(message), self._dead_letter_topic
+        document.error = reason
+        letter = msgspec.json.encode(document)
+        limit = self._connection.accepted.result().properties.maximum_packet_size or UNLIMITED_PACKET_SIZE
+        size = max(_HEADER_BYTES, limit - _HEADER_BYTES - len(topic.encode()))
+        parts = [letter[start : start + size] for start in range(0, len(letter), size)]
+        remaining = len(parts)
+
+        def done(rejection: str | None) -> None:
+            nonlocal remaining
+            if rejection:
+                self._connection.abort(
+                    IntegrationError(f"cannot publish a dead letter to {topic}: {rejection}")
+                )
+            elif not (remaining := remaining - 1):
+                self._stats.dead_letters += 1
+                message.finish()
+
+        for number, part in enumerate(parts, 1):
+            label = DEAD_LETTER_PROPERTY, f"{document.id} {number}/{len(parts)}"
+            self.sender.send(Publication(topic, part, done, properties=Properties(user_properties=(label,))))

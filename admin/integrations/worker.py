@@ -1,0 +1,104 @@
+"""The worker's process: it runs the bridges and webhooks of one file, and reports them."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import signal
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+
+import uvloop
+
+from admin.integrations.bridge import BridgeIntegration
+from admin.integrations.integration import Integration
+from admin.integrations.retries import until_first
+from admin.integrations.webhook import WebhookIntegration
+from configuration.errors import ConfigurationError
+from configuration.integrations.file import Integrations
+from contracts import state_record
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka, KafkaException
+from kafkaio.clients import new_best_effort_producer
+from kafkaio.offsets import Offsets
+from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
+from telemetry.addresses import Address
+from telemetry.announcements import announce
+from telemetry.integrations import STARTING, IntegrationCollector
+from telemetry.registry import process_registry
+from telemetry.server import serving
+
+_KAFKA_SECONDS = 2.0
+_POLL_SECONDS = 0.05
+_LINGER_SECONDS = 0.2  # for the brokers to read the last acknowledgements
+
+
+def build_integrations(tables: Integrations) -> list[Integration]:
+    """Prepare the bridges and webhooks, which reads their secrets; raises `ConfigurationError`."""
+    builders: dict[str, Callable[[], Integration]] = {
+        **{name: partial(BridgeIntegration, name, one, tables.broker) for name, one in tables.bridge.items()},
+        **{
+            name: partial(WebhookIntegration, name, one, tables.broker)
+            for name, one in tables.webhook.items()
+        },
+    }
+    integrations = []
+    for name, build in builders.items():
+        try:
+            integrations.append(build())
+        except ConfigurationError as error:
+            raise ConfigurationError(f"Integration {name}: {error}") from None
+    return integrations
+
+
+@contextmanager
+def reporting(
+    integrations: Sequence[Integration], kafka: Kafka, topics: KafkaTopics, worker: str
+) -> Iterator[None]:
+    """Measure the backlogs and write state records, in a thread. Forwarding does not depend on it."""
+    offsets, producer = Offsets(kafka, timeout=_KAFKA_SECONDS), new_best_effort_producer(kafka)
+
+    def records() -> Iterator[tuple[bytes, bytes]]:
+        for one in integrations:
+            try:
+                one.stats.backlog = one.backlog(partial(offsets.end, topics.application(one.client_id)))
+            except KafkaException:
+                one.stats.backlog = None
+            yield state_record.encode(one.stats.record(worker, INTERVAL_SECONDS))
+
+    reporter = StateReporter("the integrations", topics.states, lambda: producer, records)
+    reporter.start()
+    try:
+        yield
+    finally:
+        reporter.stop(_KAFKA_SECONDS)
+
+
+def run_worker(
+    integrations: Sequence[Integration],
+    worker: str,
+    listen: Address | None,
+    is_job_started: Callable[[], bool],
+) -> None:
+    """Run until SIGTERM or SIGINT; raises `OSError` if the metrics' address is unavailable."""
+    stats = [one.stats for one in integrations]
+    registry = process_registry("integrations", worker=worker)
+    registry.register(IntegrationCollector(stats))
+
+    async def announce_start() -> None:
+        while any(one.state == STARTING for one in stats) or not is_job_started():  # noqa: ASYNC110
+            await asyncio.sleep(_POLL_SECONDS)
+        announce("INTEGRATING", {one.name: one.state for one in stats})
+        await asyncio.Future()
+
+    async def run() -> None:
+        stopping = asyncio.Event()
+        for number in signal.SIGTERM, signal.SIGINT:
+            asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+        await until_first(stopping.wait(), announce_start(), *(one.run() for one in integrations))
+        await asyncio.sleep(_LINGER_SECONDS)
+
+    gc.freeze()  # collections would otherwise keep scanning the imported modules
+    with serving(registry, listen, {one.name: one.check for one in stats}):
+        uvloop.run(run())

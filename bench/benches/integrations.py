@@ -1,0 +1,120 @@
+"""A bridge and a batched webhook, beside one APPLICATION and a Mosquitto bridge; and the worker's memory."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+from admin.stack.integrations import SECONDS_TO_START, STARTED, WORKER
+from admin.stack.ports import LOOPBACK, free_ports
+from admin.stack.supervisor import Part, Supervisor
+from bench.brokers import MOSQUITTO, Broker, mosquitto
+from bench.environment import Environment
+from bench.figures import Figure, Result, at_least, at_most
+from bench.load.deliveries import DeliveriesLoad
+from bench.load.process import Measured, run
+from bench.load.webhooks import WebhookLoad
+from bench.processes import resident_bytes
+from bench.statistics import median
+
+_APPLICATION, _BRIDGE, _WEBHOOK = "one APPLICATION", "bridge to Mosquitto", "webhook, batches of 500"
+_WARM_UP_SECONDS, _TIMEOUT_SECONDS = 60.0, 900.0
+_FILE = """
+[bridge.bench]
+url = "mqtt://{host}:{remote}"
+topics = [{{ filter = "bridged/#" }}, {{ filter = "waiting/#" }}]
+
+[webhook.batches]
+url = "http://{host}:{endpoint}"
+filters = ["posted/#", "waiting/#"]
+batch_size = 500
+"""
+
+
+def measure_integrations(environment: Environment) -> Result:
+    """Messages per second through a bridge and a webhook, and the worker's memory while a million wait."""
+    result = Result("integrations", "Integrations, QoS 1, 128 B")
+    shared, [endpoint] = environment.delivery_stack(), free_ports(1)
+    ours, folder = shared.broker, environment.folder / "integrations"
+    with Supervisor(folder) as supervisor:
+        with _bridged_mosquittos(folder) as (near, remote):
+            if near is None or remote is None:
+                result.figures.append(Figure(_BRIDGE, None, "msg/s", note="Mosquitto is not installed"))
+                return result
+            (file := folder / "bench.toml").write_text(
+                _FILE.format(host=LOOPBACK, remote=remote.ports[0], endpoint=endpoint)
+            )
+            command = [sys.executable, "-m", "admin", "integrate", str(file), "--kafka", shared.stack.kafka]
+            supervisor.start(
+                Part(WORKER, [*command, f"--broker=mqtt://{LOOPBACK}:{ours.subscribe_port}"], (STARTED,))
+            )
+            supervisor.wait_for(WORKER, STARTED, SECONDS_TO_START)
+            processes = ours.processes | remote.processes | {WORKER: supervisor.pid(WORKER)}
+            direct = DeliveriesLoad(
+                LOOPBACK, ours.ports[0], ours.subscribe_port, "fan-in", processes=processes
+            )
+            bridged = replace(direct, subscribe_port=remote.ports[0], tree="bridged")
+            posted = WebhookLoad(LOOPBACK, ours.ports[0], endpoint, tree="posted", processes=processes)
+            peer = replace(bridged, publish_port=near.ports[0])
+            rounds = _in_turns(
+                environment, {_APPLICATION: direct, _BRIDGE: bridged, _WEBHOOK: posted, MOSQUITTO: peer}
+            )
+        environment.notify(f"{environment.million:,} messages for both, while their targets are down")
+        sizes: list[int] = []
+        waiting = replace(posted, tree="waiting", backlog=environment.million)
+        backlog = run(waiting, _TIMEOUT_SECONDS, lambda: sizes.append(resident_bytes(processes[WORKER])))
+    errors = sum(abs(one["missing"]) for runs in (*rounds.values(), [backlog]) for one in runs)
+    result.figures = [
+        *_rate_figures(rounds),
+        Figure(
+            f"the worker's peak memory, {waiting.backlog:,} waiting", max(sizes) / 2**20, "MiB", at_most(150)
+        ),
+        Figure("that backlog into the webhook", _rate(backlog), "msg/s"),
+        Figure("lost or duplicated", errors, "", at_most(0)),
+    ]
+    result.details = {"rounds": rounds}
+    return result
+
+
+@contextmanager
+def _bridged_mosquittos(folder: Path) -> Iterator[tuple[Broker | None, Broker | None]]:
+    (folder / "near").mkdir()
+    with mosquitto(folder) as remote:
+        port = remote.ports[0] if remote else 0
+        bridge = f"connection bench\naddress {LOOPBACK}:{port}\ntopic bridged/# out 1"
+        with mosquitto(folder / "near", f"allow_anonymous true\n{bridge}") as near:
+            yield near, remote
+
+
+def _in_turns(environment: Environment, loads: dict[str, DeliveriesLoad]) -> dict[str, list[Measured]]:
+    environment.notify("warming up")
+    run(
+        replace(loads[_APPLICATION], warm_up=0, seconds=_WARM_UP_SECONDS * environment.scale),
+        _TIMEOUT_SECONDS,
+    )
+    rounds: dict[str, list[Measured]] = {name: [] for name in loads}
+    for number in range(environment.rounds):
+        environment.notify(f"round {number + 1}")
+        for name, load in loads.items():
+            rounds[name].append(run(replace(load, seconds=2 * environment.seconds), _TIMEOUT_SECONDS))
+    return rounds
+
+
+def _rate_figures(rounds: dict[str, list[Measured]]) -> Iterator[Figure]:
+    rates = {name: median([_rate(one) for one in runs]) for name, runs in rounds.items()}
+    direct, peer = rates[_APPLICATION], rates[MOSQUITTO]
+    yield Figure(_APPLICATION, direct, "msg/s")
+    for name, goal, peers in (
+        (_BRIDGE, min(0.5 * peer, 0.8 * direct), {MOSQUITTO: peer}),
+        (_WEBHOOK, 0.8 * direct, {}),
+    ):
+        cpu = sum(one["cpu"][WORKER] for one in rounds[name]) / sum(one["messages"] for one in rounds[name])
+        note = f"{rates[name] / direct:.2f} of the APPLICATION; {cpu * 1e6:.0f} µs of the worker's CPU each"
+        yield Figure(name, rates[name], "msg/s", at_least(goal), peers, note)
+
+
+def _rate(measured: Measured) -> float:
+    return float(measured["messages"] / measured["seconds"])

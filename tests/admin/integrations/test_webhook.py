@@ -1,0 +1,106 @@
+"""A webhook against a real HTTP server."""
+
+import asyncio
+import json
+import logging
+import ssl
+import threading
+import time
+
+import pytest
+
+from bench.certificates import write_certificates
+from tests.admin.integrations.systems import HttpEndpoint, OtherBroker, integrating
+from tests.live.peers import eventually
+
+pytestmark = pytest.mark.integration
+
+
+def webhook(endpoint, settings=""):
+    return f'[webhook.w]\nfilters = "a/#"\nurl = "{endpoint.url}/hook"\n{settings}'
+
+
+async def test_passing_failures_are_retried_with_the_same_id(tmp_path, local, ours):
+    answers = [(429, {"retry-after": "1"}), 408, 500, 502, 503, None, "hang"]
+    times, is_over = [], threading.Event()
+
+    def answer(_request):
+        times.append(time.monotonic())
+        given = answers.pop(0) if answers else 200
+        return is_over.wait() and None if given == "hang" else given
+
+    with HttpEndpoint(answer) as endpoint:
+        async with integrating(tmp_path, local, webhook(endpoint, "timeout_seconds = 2")) as stats:
+            for payload in "first", "second":
+                await ours.publish("a", payload)
+            await eventually(lambda: stats.state == "retrying", "the failure is reported")
+            await eventually(lambda: stats.forwarded == 2, "both messages")
+            assert (stats.state, stats.errors, stats.dead_letters) == ("running", 7, 0)
+            assert len({(one.headers["webhook-id"], one.body) for one in endpoint.requests[:-1]}) == 1
+        is_over.set()
+    assert [one["payload"] for one in endpoint.documents()] == ["first", "second"]
+    assert times[1] - times[0] >= 1
+
+
+async def test_other_answers_give_dead_letters(tmp_path, local, ours):
+    statuses = "301", "400", "401", "404"
+    with HttpEndpoint(lambda request: (int(request.body), {"location": "/other"})) as endpoint:
+        async with integrating(tmp_path, local, webhook(endpoint, 'format = "raw"')) as stats:
+            for status in ("204", *statuses):
+                await ours.publish("a", status)
+            for status, letter in zip(statuses, map(json.loads, await ours.payloads(4)), strict=True):
+                assert letter["payload"] == status
+                assert f"answered {status}" in letter["error"]
+            assert (stats.forwarded, len(endpoint.requests)) == (1, 5)
+
+
+async def test_only_the_bad_messages_of_a_batch_are_diverted(tmp_path, local, ours):
+    payloads = [f"bad {number}" if number % 700 == 7 else str(number) for number in range(2_500)]
+    with HttpEndpoint(lambda request: 400 if b'"bad ' in request.body else 200) as endpoint:
+        async with integrating(tmp_path, local, webhook(endpoint, "batch_size = 100")) as stats:
+            await asyncio.gather(*(ours.publish("a", payload) for payload in payloads))
+            await eventually(lambda: stats.forwarded + stats.dead_letters == len(payloads), "all messages")
+    assert [one["payload"] for one in endpoint.documents()] == [one for one in payloads if one.isdigit()]
+    assert [json.loads(one)["payload"] for one in await ours.payloads(4)] == payloads[7::700]
+    assert 1 < max(len(json.loads(one.body)) for one in endpoint.requests) <= 100
+
+
+async def test_a_message_waits_while_its_dead_letter_is_denied(tmp_path, connect):
+    (tmp_path / "acl").write_text("topic a/#\n")
+    async with OtherBroker("mosquitto", tmp_path, f"allow_anonymous true\nacl_file {tmp_path}/acl") as local:
+        with HttpEndpoint(lambda _request: 404) as endpoint:
+            async with integrating(tmp_path, local.address, webhook(endpoint)) as stats:
+                await (await connect(local.address)).publish("a", "kept")
+                await eventually(
+                    lambda: "cannot publish a dead letter" in (stats.last_error or ""), "the error"
+                )
+                endpoint.answer = lambda _request: 200
+                await eventually(endpoint.documents, "the message")
+    assert (endpoint.documents()[0]["payload"], stats.dead_letters) == ("kept", 0)
+
+
+async def test_secrets_reach_only_the_endpoint(tmp_path, local, ours, monkeypatch, caplog):
+    caplog.set_level(logging.DEBUG)
+    files = write_certificates(tmp_path)
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=files.authority)
+    tls.verify_mode = ssl.CERT_REQUIRED
+    tls.load_cert_chain(files.broker)
+    answers = [404, 500, None]
+    text = """[webhook.w]
+        filters = "a"
+        url = { env = "HOOK" }
+        headers = { X-Key = { env = "KEY" } }
+        ca_file = "authority.pem"
+        cert_file = "client.pem"
+    """
+    with HttpEndpoint(lambda _request: answers.pop(), tls) as endpoint:
+        monkeypatch.setenv("HOOK", endpoint.url.replace("//", "//ann:hidden@") + "/hidden")
+        monkeypatch.setenv("KEY", "hidden")
+        async with integrating(tmp_path, local, text) as stats:
+            await ours.publish("a")
+            [letter] = await ours.payloads()
+    request = endpoint.requests[-1]
+    assert (request.path, request.headers["x-key"]) == ("/hidden", "hidden")
+    assert request.headers["authorization"] == "Basic YW5uOmhpZGRlbg=="
+    assert "answered 500" in caplog.text
+    assert "hidden" not in caplog.text + letter + repr(stats.record("w", 1))
