@@ -15,6 +15,7 @@ from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from typing_extensions import override
 
+from admin.cluster.integrations import running_workers
 from admin.cluster.states import ALIVE, STOPPED, StateView
 from contracts.state_record import EDGE
 from identity.database import Database
@@ -81,6 +82,24 @@ class EdgeLinks(Collector):
         for state, seen in self._view.gateways():
             if state.role == EDGE and seen.liveness != STOPPED:
                 family.add_metric([state.node], seen.liveness == ALIVE)
+        yield family
+
+
+class IntegrationWorkers(Collector):
+    """Shows that an integration has no worker, which the workers' own metrics cannot."""
+
+    def __init__(self, view: StateView) -> None:
+        self._view = view
+
+    @override
+    def collect(self) -> Iterable[Metric]:
+        family = GaugeMetricFamily(
+            "sluicemq_admin_integration_workers",
+            "Workers that report an integration, including standbys.",
+            labels=["integration"],
+        )
+        for name, workers in self._view.integrations().items():
+            family.add_metric([name], len(running_workers(workers)))
         yield family
 
 

@@ -91,7 +91,7 @@ def administration(
         import uvicorn
 
         from admin.api.app import PREFIX, create_app
-        from admin.api.metrics import ApiMetrics, EdgeLinks, database_check
+        from admin.api.metrics import ApiMetrics, EdgeLinks, IntegrationWorkers, database_check
         from admin.api.server import server_config
         from admin.api.services import Services
         from admin.cluster.cluster import ClusterSettings, ObservedCluster
@@ -129,6 +129,7 @@ def administration(
         metrics = ApiMetrics()
         if cluster is not None:
             metrics.registry.register(EdgeLinks(cluster.known_states))
+            metrics.registry.register(IntegrationWorkers(cluster.known_states))
         app = create_app(services, metrics)
         mount_console(app)
         config = server_config(app, host, port)

@@ -77,7 +77,7 @@ def _audited(command: Callable[..., Any], action: str) -> Callable[..., Any]:
             if value not in (None, parameters[name].default) and (value is True or not _HIDDEN.search(name))
         }
         if options.get("dry_run") or (
-            action == "status" and not {"forget_sink", "forget_router"} & details.keys()
+            action == "status" and not any(name.startswith("forget_") for name in details)
         ):
             command(**options)
             return

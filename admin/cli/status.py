@@ -38,26 +38,29 @@ def status(
     forget_router: Annotated[
         str | None, typer.Option(metavar="ID", help="Remove a retired router from the list, and exit.")
     ] = None,
+    forget_integration: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Remove a retired integration from the list, and exit.")
+    ] = None,
 ) -> None:
-    """Show nodes, sessions, messages, the routers and the sinks, live, until Ctrl-C.
+    """Show nodes, sessions, messages, routers, sinks and integrations, live, until Ctrl-C.
 
     With --once or --json, the exit status is 1 if there is any warning.
     """
     from admin.cluster.cluster import ClusterSettings, open_cluster
 
     states = [topic_names(topic_prefix).states]
-    forgets = forget_sink is not None or forget_router is not None
+    forgets = any(name is not None for name in (forget_sink, forget_router, forget_integration))
     connection = checked_connection(kafka, kafka_config, read=states, write=states if forgets else ())
     with open_cluster(ClusterSettings(connection, topic_prefix)) as cluster:
         if forgets:
-            _forget(cluster, forget_sink, forget_router)
+            _forget(cluster, forget_sink, forget_router, forget_integration)
         elif as_json or once or not sys.stdout.isatty():
             _once(cluster, as_json=as_json)
         else:
             _live(cluster, interval)
 
 
-def _forget(cluster: ObservedCluster, sink: str | None, router: str | None) -> None:
+def _forget(cluster: ObservedCluster, sink: str | None, router: str | None, integration: str | None) -> None:
     from admin.clients.errors import ClusterError
 
     try:
@@ -65,6 +68,8 @@ def _forget(cluster: ObservedCluster, sink: str | None, router: str | None) -> N
             cluster.forget_sink(sink)
         if router is not None:
             cluster.forget_router(router)
+        if integration is not None:
+            cluster.forget_integration(integration)
     except ClusterError as error:
         raise AdminError(f"Not removed: {error}.") from error
 

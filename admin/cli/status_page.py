@@ -9,10 +9,12 @@ from datetime import UTC, datetime
 
 from rich.box import SIMPLE_HEAD
 from rich.console import Group, RenderableType
+from rich.padding import Padding
 from rich.table import Column, Table
 from rich.text import Text
 
-from admin.cli.cells import plain
+from admin.cli.cells import plain, point_in_time
+from admin.cluster.integrations import IntegrationSummary
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
 from admin.cluster.routers import RouterInstance
@@ -66,6 +68,7 @@ class Page:
             self._numbers(overview, router, width),
             _nodes(nodes, width),
             *_spools(nodes),
+            *map(_integration, overview.integrations),
         ]
         if len(versions) > 1:  # an upgrade is under way
             parts += [plain(f"version {version}: {listed(names)}") for version, names in versions.items()]
@@ -108,7 +111,7 @@ class Page:
         return table
 
 
-def _state(component: Node | RouterDetails | RouterInstance | SinkSummary) -> Text:
+def _state(component: Node | RouterDetails | RouterInstance | SinkSummary | IntegrationSummary) -> Text:
     state = FAILING if component.failing and component.state in _STYLES else component.state
     text = plain(_LABELS.get(state) or state.replace("_", " "))
     text.stylize(_STYLES.get(state, _BAD))
@@ -168,6 +171,23 @@ def _spools(nodes: Sequence[Node]) -> Iterator[Text]:
             if node.state != "living":
                 line += f" (as of {_span(node.seen_ms_ago / 1000)} ago)"
             yield Text.assemble(("spool ", "bold"), plain(node.node), f": {line}")
+
+
+def _integration(one: IntegrationSummary) -> Group:
+    head = Text.assemble(
+        ("integration ", "bold"), plain(f"{one.name} ({one.kind}, {one.target}): "), _state(one)
+    )
+    workers = f"worker {one.worker}" if one.worker else "no active worker"
+    details = [
+        plain(f"{workers}, standby {listed(one.standbys)}" if one.standbys else workers),
+        Text(
+            f"backlog {'?' if one.backlog is None else number(one.backlog)}, forwarded {number(one.forwarded)},"
+            f" dead letters {number(one.dead_letters)}, dropped {number(one.dropped)}"
+        ),
+    ]
+    if one.last_error:
+        details.append(plain(f"last error {point_in_time(one.last_error_at_ms)}: {one.last_error}"))
+    return Group(head, Padding.indent(Group(*details), 2))
 
 
 def number(value: float) -> str:

@@ -5,6 +5,7 @@ problems   warnings derived from them
 overview   key figures and warnings
 nodes      details of the nodes and the active router
 routers    active and standby routers
+integrations  bridges, webhooks and Kafka integrations, with their workers
 topic_list Kafka topics and their configuration drift
 kafka      queries for topics, consumer groups and offsets
 readers    consumers and their lag

@@ -5,11 +5,12 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 
 from admin.clients.errors import ConflictError, NotFoundError
+from admin.cluster.integrations import current_worker, replaced_workers
 from admin.cluster.kafka import KafkaObserver
 from admin.cluster.maintenance import drain_node, remove_node
 from admin.cluster.nodes import TablePartition, table_version
@@ -24,7 +25,7 @@ from admin.errors import AdminError, KafkaUnavailableError
 from admin.traces import Trace
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from contracts.state_record import router_key, sink_key
+from contracts.state_record import integration_key, router_key, sink_key
 from kafkaio import Kafka
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -159,6 +160,13 @@ class ObservedCluster:
         _require_retired("router", router_id, known)
         self.forget(router_key(router_id))
 
+    def forget_integration(self, name: str) -> None:
+        """Remove a retired integration from the list, but not its session; the errors are those of `forget_sink`."""
+        known = self.states.view.integrations()
+        _require_retired("integration", name, {one: current_worker(known[one])[1] for one in known})
+        for state, _ in known[name]:
+            self.forget(integration_key(name, state.worker))
+
     def close(self) -> None:
         """Disconnect from Kafka and the databases."""
         self.recent.stop()
@@ -168,10 +176,13 @@ class ObservedCluster:
         self.sinks.close()
 
     def _sample(self) -> Sample:
-        """Runs in the background, so no request waits for the store."""
+        """Runs in the background, so no request waits for the store, or for the removal of old records."""
         view = self._reader.view
         sample = Sample.of(self.overview(), view)
         view.own_store_id = self.sinks.store_id()
+        with suppress(KafkaUnavailableError):  # the next sample tries again
+            for key in replaced_workers(view):
+                self.forget(key)
         return sample
 
     def _sessions(self) -> tuple[Census | None, str | None]:

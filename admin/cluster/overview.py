@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from statistics import median
 
+from admin.cluster.integrations import IntegrationSummary, integrations_of
 from admin.cluster.problems import problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, Seen, StateView
@@ -85,6 +86,7 @@ class Overview:
     security_warnings: list[str] = field(default_factory=list)
     """Insecure settings, which do not affect health."""
     routers: list[RouterInstance] = field(default_factory=list)
+    integrations: list[IntegrationSummary] = field(default_factory=list)
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -121,6 +123,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         warnings=outage + [problem.text for problem in problems(view)],
         routers=routers_of(view),
         sinks=sinks_of(view),
+        integrations=integrations_of(view),
         security_warnings=[problem.text for problem in security_problems(view)],
     )
 

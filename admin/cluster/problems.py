@@ -9,8 +9,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from admin.cluster.differences import differences
+from admin.cluster.integrations import current_worker, running_workers
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
-from admin.formatting import counted, node_kind
+from admin.formatting import counted, duration, node_kind
 from contracts.state_record import COMBINED, COORDINATOR, EDGE, SESSION_SINK, FailingCheck, GatewayState
 from sluicemq.kafka.timeouts import SLOW_SECONDS
 
@@ -20,6 +21,10 @@ _ROUTER = "The router"
 _BEHIND_RECORDS, _BEHIND_MS = 50_000, 1_000
 """A backlog and a median latency that a burst or a rollover does not reach together."""
 _NAMED = 5  # nodes in one warning
+_RETRY_SECONDS = 20.0
+"""As for a node's checks: a failure that a few retries overcome is no problem."""
+_TAKEOVER_SECONDS = 60.0
+"""A standby takes over from a lost machine only after that worker's keep-alive has run out."""
 
 
 @dataclass(frozen=True)
@@ -34,7 +39,16 @@ class Problem:
 
 def problems(view: StateView) -> list[Problem]:
     """All current problems; empty if the cluster is healthy."""
-    sources = (_of_kafka, _of_gateways, _of_routers, _of_probes, _of_partitions, _of_sinks, _of_settings)
+    sources = (
+        _of_kafka,
+        _of_gateways,
+        _of_routers,
+        _of_probes,
+        _of_partitions,
+        _of_sinks,
+        _of_integrations,
+        _of_settings,
+    )
     return [problem for source in sources for problem in source(view)]
 
 
@@ -168,6 +182,27 @@ def _of_sinks(view: StateView) -> Iterator[Problem]:
             yield from _failing(who, state.failing)
         elif state.state == "stopped" and state.name == SESSION_SINK:
             yield _problem(who, "stopped", "is stopped: persistent sessions resume more slowly until it runs")
+
+
+def _of_integrations(view: StateView) -> Iterator[Problem]:
+    for name, workers in view.integrations().items():
+        who, forget = f"Integration {name}", f", or run `sluicemq status --forget-integration {name}`"
+        state, seen = current_worker(workers)
+        running = running_workers(workers)
+        if seen.liveness == UNRESPONSIVE:
+            yield _unresponsive(who, seen.seconds_ago, forget)
+        elif seen.liveness == STOPPED:
+            yield _problem(who, "stopped", f"is stopped, and its messages wait: start a worker{forget}")
+        elif state.state == "standby":
+            uptime = max(one.at_ms - one.started_at_ms for one in running) / 1_000
+            since_ends = [other.seconds_ago for _, other in workers if other.liveness != ALIVE]
+            if min([uptime, *since_ends]) > _TAKEOVER_SECONDS:
+                yield _problem(who, "no active", "has no active worker: see the standby's log")
+        for one in running:
+            for check in one.failing:
+                if (seconds := (one.at_ms - check.since_ms) / 1_000) >= _RETRY_SECONDS:
+                    retrying = f"has been retrying on worker {one.worker} for {duration(seconds)}"
+                    yield _problem(who, f"{one.worker} {check.name}", f"{retrying}: {check.reason}")
 
 
 def _of_settings(view: StateView) -> Iterator[Problem]:

@@ -14,7 +14,14 @@ from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
 from contracts import state_record
 from contracts.cluster_settings import KEY_PREFIX, RecordedSettings
-from contracts.state_record import ComponentState, GatewayState, RouterState, SinkState, unresponsive_after
+from contracts.state_record import (
+    ComponentState,
+    GatewayState,
+    IntegrationState,
+    RouterState,
+    SinkState,
+    unresponsive_after,
+)
 from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
 from kafkaio.batches import Batch, last_per_key
 from kafkaio.reader import LogReader
@@ -41,6 +48,10 @@ class Seen:
         if state.is_stopped if isinstance(state, GatewayState) else state.state in ("stopped", "failed"):
             return STOPPED
         return UNRESPONSIVE if self.seconds_ago > unresponsive_after(state) else ALIVE
+
+
+Workers = list[tuple[IntegrationState, Seen]]
+"""The records of one integration, by worker id."""
 
 
 @dataclass
@@ -119,6 +130,14 @@ class StateView:
         """All sinks, by name."""
         found = sorted(self._found.copy().items())
         return [(state, self._seen(state, at)) for _, (state, at) in found if isinstance(state, SinkState)]
+
+    def integrations(self) -> dict[str, Workers]:
+        """The records of all workers, running or not, by integration."""
+        found: dict[str, Workers] = {}
+        for _, (state, at) in sorted(self._found.copy().items()):
+            if isinstance(state, IntegrationState):
+                found.setdefault(state.name, []).append((state, self._seen(state, at)))
+        return dict(sorted(found.items()))
 
     def _seen(self, state: ComponentState, at: float) -> Seen:
         return Seen(state, max(0.0, self.clock() - at))

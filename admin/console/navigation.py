@@ -53,6 +53,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
         (
             MenuItem("/nodes", "Nodes"),
             MenuItem("/router", "Router"),
+            MenuItem("/integrations", "Integrations"),
             MenuItem("/kafka-topics", "Kafka topics"),
             MenuItem("/kafka-groups", "Consumer groups"),
         ),

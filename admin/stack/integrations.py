@@ -9,7 +9,6 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from admin.clients.writing import Writer
-from admin.errors import KafkaUnavailableError
 from admin.kafka_errors import admin_errors
 from admin.stack.data_folder import DataFolder
 from admin.stack.gateway import MqttAddress
@@ -22,7 +21,6 @@ from configuration.integrations.bridge import BrokerUrl
 from configuration.integrations.file import read_integrations
 from configuration.integrations.values import Secret, Table
 from contracts.state_record import IntegrationState, integration_key
-from kafkaio import KafkaException
 from kafkaio.settings_log import SettingsLog
 
 WORKER, KAFKA_JOB = "integrations", "kafka-integrations"
@@ -65,22 +63,9 @@ class StackIntegrations:
     def _kafka_job(self, data: DataFolder, shared: list[str]) -> Part:
         scratch = data.integrations / "scratch"
         shutil.rmtree(scratch, ignore_errors=True)  # Spark never cleans up after a killed run.
-        command = [
-            sys.executable,
-            "-m",
-            "admin",
-            "submit",
-            "integrations",
-            "--file",
-            str(self._file),
-            *shared,
-        ]
-        command += [
-            "--checkpoint",
-            str(data.integrations / "checkpoint"),
-            "--conf",
-            f"spark.local.dir={scratch}",
-        ]
+        command = [sys.executable, "-m", "admin", "submit", "integrations", "--file", str(self._file)]
+        command += ["--checkpoint", str(data.integrations / "checkpoint"), *shared]
+        command += ["--conf", f"spark.local.dir={scratch}"]
         return Part(KAFKA_JOB, command, (STARTED,), submit_environment(), stop_timeout=20.0)
 
 
@@ -97,14 +82,8 @@ def _check_references(value: object) -> None:
 
 def forget_removed(kafka: StackKafka, kept: Collection[str]) -> None:
     """Delete the state records of the integrations that only an earlier run had; raises `AdminError`."""
-    with admin_errors():
-        reports = SettingsLog(kafka.connection, kafka.topics).read().reports()
     writer = Writer(kafka.connection)
-    try:
-        for one in reports:
+    with admin_errors():
+        for one in SettingsLog(kafka.connection, kafka.topics).read().reports():
             if isinstance(one, IntegrationState) and one.worker == WORKER_ID and one.name not in kept:
                 writer.write(kafka.topics.states, integration_key(one.name, one.worker), None)
-    except KafkaException as error:
-        raise KafkaUnavailableError(
-            f"Cannot write to {kafka.topics.states} ({error.args[0].str()}): try again."
-        ) from error

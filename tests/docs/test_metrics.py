@@ -1,6 +1,6 @@
 """Alerts and the dashboard are valid, and use only metrics from docs/metrics.md.
 
-The admin server's metrics are compared with that page here, the others in tests/live/test_metrics.py.
+The metrics of the admin server and integrations are compared with that page here, the others in tests/live/test_metrics.py.
 """
 
 from __future__ import annotations
@@ -16,9 +16,11 @@ import yaml
 from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from admin.api.metrics import ApiMetrics, EdgeLinks
+from admin.api.metrics import ApiMetrics, EdgeLinks, IntegrationWorkers
 from admin.cluster.states import StateView
-from tests.admin.cluster.fakes import EDGE
+from telemetry.integrations import IntegrationCollector, IntegrationStats
+from telemetry.registry import process_registry
+from tests.admin.cluster.fakes import EDGE, WEBHOOK
 from tests.docs.metrics_page import DOCS, page_metrics, scraped_metrics
 from tests.telemetry.scraping import served
 
@@ -48,7 +50,7 @@ def queries() -> Iterator[tuple[str, str]]:
 
 def known_names() -> set[str]:
     names = set(FOREIGN)
-    for part in ("process", "health", "gateway", "router", "sink", "admin"):
+    for part in ("process", "health", "gateway", "router", "sink", "admin", "integration"):
         for name, (kind, _) in page_metrics(part).items():
             names |= (
                 {f"{name}_{end}" for end in ("bucket", "sum", "count")} if kind == "histogram" else {name}
@@ -127,8 +129,16 @@ def test_admin_metrics_match_the_documentation() -> None:
     metrics = ApiMetrics()
     metrics.answered("GET", "/api/v1/users", 200, 0.01)
     metrics.registry.register(EdgeLinks(StateView.of([EDGE])))
+    metrics.registry.register(IntegrationWorkers(StateView.of([WEBHOOK])))
     with served(metrics.registry, {}) as scrape:
         assert scraped_metrics(scrape.metrics(), "admin") == page_metrics("admin")
+
+
+def test_integration_metrics_match_the_documentation():
+    registry = process_registry("integrations")
+    registry.register(IntegrationCollector([IntegrationStats("alarms", "webhook", "", backlog=0)]))
+    with served(registry, {}) as scrape:
+        assert scraped_metrics(scrape.metrics(), "integration") == page_metrics("integration")
 
 
 def lost(ours: Any, theirs: Any, where: str = "") -> list[str]:

@@ -1,4 +1,4 @@
-"""The cluster overview, nodes, routers, sinks and historical statistics."""
+"""The cluster overview, nodes, routers, sinks, integrations and historical statistics."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from admin.api.caller import Operator, Viewer
 from admin.api.dependencies import NeedsCluster, NeedsStatistics
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
+from admin.cluster.integrations import IntegrationSummary, integrations_of
 from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
 from admin.cluster.overview import Overview, SinkSummary, sinks_of
 from admin.cluster.recent import Sample
@@ -141,6 +142,18 @@ def list_sinks(_: Viewer, cluster: NeedsCluster) -> list[SinkSummary]:
 def forget_sink(name: PathName, _: Operator, cluster: NeedsCluster) -> None:
     """Remove a retired sink from the list."""
     cluster.forget_sink(name)
+
+
+@router.get("/integrations")
+def list_integrations(_: Viewer, cluster: NeedsCluster) -> list[IntegrationSummary]:
+    """List the bridges, webhooks and Kafka integrations, with their workers, backlog and last error."""
+    return integrations_of(cluster.states.view)
+
+
+@router.delete("/integrations/{name}", status_code=HTTPStatus.NO_CONTENT)
+def forget_integration(name: PathName, _: Operator, cluster: NeedsCluster) -> None:
+    """Remove a retired integration from the list. Its waiting messages are kept."""
+    cluster.forget_integration(name)
 
 
 @router.get("/statistics")

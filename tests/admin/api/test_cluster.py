@@ -14,7 +14,7 @@ from admin.cluster.states import GONE
 from contracts.historical_record import HistoricalRecord
 from contracts.kafka_topics import KafkaTopic
 from contracts.state_record import FailingCheck
-from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, SINK, STANDBY, FakeParts
+from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, SINK, STANDBY, WEBHOOK, FakeParts
 
 REQUESTS = "tbmq.client.session.event.request"
 ROUTES = [
@@ -75,6 +75,18 @@ def test_overview(admin: TestClient, fakes: FakeParts) -> None:
         "failing": [],
     }
     assert shown["warnings"] == []
+
+
+def test_integrations(admin, fakes):
+    fakes.states.say(WEBHOOK, replace(WEBHOOK, worker="h2", state="stopped"))
+    [shown] = admin.get("/integrations").json()
+    assert admin.get("/overview").json()["integrations"] == [shown]
+    assert (shown["worker"], shown["backlog"], shown["last_error"]) == ("h1", 1200, WEBHOOK.last_error)
+    assert admin.delete("/integrations/other").status_code == 404
+    assert admin.delete("/integrations/alarms").status_code == 409
+    fakes.states.clock.now += 60
+    assert admin.delete("/integrations/alarms").status_code == 204
+    assert admin.get("/integrations").json() == []
 
 
 def test_sinks(admin, fakes):

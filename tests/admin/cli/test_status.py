@@ -30,6 +30,7 @@ from tests.admin.cluster.fakes import (
     ROUTER,
     SINK,
     STANDBY,
+    WEBHOOK,
     FakeParts,
 )
 
@@ -173,6 +174,25 @@ def test_a_dead_sink_is_a_warning_until_it_is_forgotten(monkeypatch):
     fakes.states.say(GATEWAY, ROUTER)
     assert "Sink sluicemq-sink has not reported for 60 s" in run(fakes, monkeypatch, "--once")[1]
     assert run(fakes, monkeypatch, "--forget-sink", SINK.name)[0] == 0
+    assert run(fakes, monkeypatch, "--once")[0] == 0
+
+
+def test_an_integration_is_shown_until_it_is_forgotten(monkeypatch):
+    fakes = whole()
+    fakes.states.say(WEBHOOK, replace(WEBHOOK, worker="h2\x1b[2J", state="standby"))
+    assert [line.rstrip() for line in shown(fakes)[-4:]] == [
+        "integration alarms (webhook, https://alarms.example.com): running",
+        "  worker h1, standby h2\\x1b[2J",
+        "  backlog 1200, forwarded 70, dead letters 2, dropped 3",
+        "  last error 2023-11-14 22:13:20Z: HTTP 503 <b>[red]busy",
+    ]
+    fakes.states.say(replace(WEBHOOK, state="stopped"), replace(WEBHOOK, worker="h2\x1b[2J", state="stopped"))
+    exit_status, text = run(fakes, monkeypatch, "--json")
+    assert (exit_status, [one["state"] for one in json.loads(text)["overview"]["integrations"]]) == (
+        1,
+        ["stopped"],
+    )
+    assert run(fakes, monkeypatch, "--forget-integration", "alarms")[0] == 0
     assert run(fakes, monkeypatch, "--once")[0] == 0
 
 

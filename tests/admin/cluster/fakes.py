@@ -17,6 +17,7 @@ from contracts import state_record
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.state_record import (
     GatewayState,
+    IntegrationState,
     Latency,
     Rates,
     RouterSeen,
@@ -44,6 +45,10 @@ ROUTER = RouterState(round(1000 * NOW), 5.0, "b2", 1, "running", generation=4, r
 ACTIVE = replace(ROUTER, router_id="east", has_stable_id=True)
 STANDBY = replace(ACTIVE, router_id="west", state="standby", is_active=False, generation=5)
 SINK = SinkState("sluicemq-sink", round(1000 * NOW), 5.0, 1, "running")
+WEBHOOK = IntegrationState(
+    "alarms", "h1", "webhook", round(1000 * NOW), 5.0, 1, "running", target="https://alarms.example.com", backlog=1200,
+    forwarded=70, dead_letters=2, dropped=3, last_error="HTTP 503 <b>[red]busy", last_error_at_ms=round(1000 * NOW),
+)  # fmt: skip
 
 
 class Clock:

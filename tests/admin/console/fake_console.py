@@ -24,7 +24,7 @@ from contracts.state_record import FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
 from tests.admin.api.cluster import FakeCluster
-from tests.admin.cluster.fakes import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, FakeParts
+from tests.admin.cluster.fakes import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, WEBHOOK, FakeParts
 
 SECONDS_BETWEEN = 2.0
 """The components' reporting interval."""
@@ -95,6 +95,8 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
         replace(EDGE, started_at_ms=began_ms, is_stopped=True),
     )
     other = replace(other, kafka_round_trip_ms=2_100.0 if failing else 1.0)
+    if failing:
+        parts.states.say(replace(WEBHOOK, name="retired", target="https://old.example.com", state="stopped"))
     exposed = ("0.0.0.0:1883",) if failing else ()
     drains = {"gw1": 0.0}
     parts.cluster.drain = lambda node, rate: drains.update({node: rate or 0.0})
@@ -108,13 +110,18 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
             replace(router, at_ms=at_ms, failing=failing),
             replace(STANDBY, at_ms=at_ms, started_at_ms=began_ms, version="0.2.0"),
             replace(SINK, at_ms=at_ms, failing=failing),
+            replace(WEBHOOK, at_ms=at_ms),
+            replace(WEBHOOK, at_ms=at_ms, worker="h2", state="standby"),
         )
         if stop.wait(SECONDS_BETWEEN):
             return
 
 
 def main(database: str, statistics: str, *failures: str) -> None:
-    """Serve until terminated; gw1, the router and the sink report these failures, and gw2 a slow Kafka."""
+    """Serve until terminated; gw1, the router and the sink report these failures, and gw2 a slow Kafka.
+
+    With failures, there is also a stopped integration.
+    """
     failing = tuple(FailingCheck("work", reason, 1) for reason in failures)
     opened = open_database(database)
     parts = fake_parts(statistics)

@@ -177,6 +177,17 @@ def test_failing_components(visit):
         expect(page.get_by_text("It has stalled")).to_be_visible()
 
 
+@pytest.mark.parametrize("console", [["it has stalled"]], indirect=True)
+def test_integrations_are_listed_and_a_stopped_one_is_forgotten(visit):
+    visitor = visit(UserRole.OPERATOR, "/integrations")
+    for text in ("Running", "standby: h2", "1,200", "HTTP 503 <b>[red]busy"):
+        expect(visitor.row("alarms")).to_contain_text(text)
+    expect(visitor.button("Forget: alarms")).to_have_count(0)
+    visitor.button("Forget: retired").click()
+    visitor.dialog().get_by_role("button", name="Forget").click()
+    expect(visitor.row("retired")).to_be_hidden()
+
+
 def test_system_topics_are_hidden_until_asked_for(visit: Visit) -> None:
     visitor = visit(UserRole.VIEWER, "/retained")
     expect(visitor.row("lamps/0/state")).to_be_visible()
