@@ -12,9 +12,12 @@ from kafkaio.admin.acls import missing_topic_acls
 from kafkaio.metadata import Metadata
 from kafkaio.offsets import Offsets
 from kafkaio.preflight import check_access
+from kafkaio.record_limits import record_limits
 from kafkaio.shared_clients import shared_clients
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.kafka.connection import KafkaConnection
 from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError, KafkaNotReadyError
+from sluicemq.kafka.sink import DEFAULT_RECORD_BYTES
 
 _SECONDS = 5.0  # short, because a time-out only changes the reported state
 
@@ -48,6 +51,11 @@ class IntegrationTopic:
         """Differs for a recreated topic, and on another cluster."""
         with self._asking():
             return Metadata(self.kafka).topic_id(self.name)
+
+    def record_limit(self) -> int:
+        """The size of the largest record to write; Kafka's default if the settings may not be read."""
+        limit = record_limits(self.kafka, [self.name]).get(self.name, DEFAULT_RECORD_BYTES)
+        return min(limit, LARGEST_RECORD_BYTES)
 
     def check(self, *, is_written: bool) -> None:
         """Verify that it is available, and may be written or read."""

@@ -10,18 +10,18 @@ from typing import Annotated, ClassVar, Literal, Self
 from pydantic import BeforeValidator, Field, model_validator
 
 from configuration.integrations.values import ONE_OR_MORE, File, Pattern, Table, parsed_by
+from sluicemq.formats.message_topics import USER_TOPIC_PATTERN
 from sluicemq.formats.patterns import Template
 from sluicemq.formats.topics import overlaps, validate_topic
 from sluicemq.kafka.connection import KafkaConnection
 
-_KAFKA_TOPIC = re.compile(r"(?!__|\.\.?\Z)[A-Za-z0-9._-]{1,249}")
 _SERVER = re.compile(r"([\w.-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}", re.ASCII)
 _MESSAGE_FIELD = re.compile(r"topic|client_id|property\..+")
 _RECORD_FIELD = re.compile(r"key|header\..+|value(\.[\w-]+)+")
 
 
 def _kafka_topic(text: str) -> str:
-    if not _KAFKA_TOPIC.fullmatch(text):
+    if not re.fullmatch(USER_TOPIC_PATTERN, text):
         raise ValueError("name a Kafka topic: up to 249 letters, digits, dots, - and _, without a leading __")
     return text
 

@@ -21,6 +21,11 @@ def is_mqtt_string(text: Column) -> Column:
     return (F.octet_length(text) <= MAX_TOPIC_BYTES) & is_utf8(text) & ~text.contains("\0")
 
 
+def stays_within_level(text: Column) -> Column:
+    """Whether a string is one literal topic level, as in `sluicemq.formats.topics.stays_within_level`."""
+    return is_topic_name(text) & ~text.contains("/") & ~text.startswith("$")
+
+
 def is_topic_name(topic: Column) -> Column:
     """Whether a message may have this topic, as in `sluicemq.formats.topics.validate_topic`."""
     return is_mqtt_string(topic) & (topic != "") & ~topic.contains("+") & ~topic.contains("#")

@@ -24,6 +24,8 @@ LARGEST_RECORD_BYTES = MAX_ROUTED_RECORD_BYTES + LARGEST_PACKET_BYTES - MAX_PACK
 # Kafka allows 249 characters: a prefix of up to 100, the names below of up to 31, and a node id of up to 100.
 NODE_ID_PATTERN = r"[A-Za-z0-9][A-Za-z0-9_-]{0,99}"
 """Matches a whole node id. Also used as a Java regular expression."""
+USER_TOPIC_PATTERN = r"(?!__|\.\.?\Z)[A-Za-z0-9._-]{1,249}"
+"""Matches the whole name of any Kafka topic but Kafka's own."""
 
 
 @dataclass(frozen=True)

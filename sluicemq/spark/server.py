@@ -65,6 +65,15 @@ def packet_limit(kafka: KafkaConnection, topics: MessageTopics) -> int:
     return check_inbox(kafka, KafkaTopics(topics.prefix))
 
 
+def record_limit(kafka: KafkaConnection, name: str) -> int:
+    """The size of a Kafka topic's largest record, after checking that it may be written."""
+    from kafkaio.integration_topic import IntegrationTopic
+
+    topic = IntegrationTopic(kafka, name)
+    topic.check(is_written=True)
+    return topic.record_limit()
+
+
 def register_sources(spark: SparkSession) -> None:
     """Register the Python data sources."""
     from routing import sources

@@ -10,18 +10,19 @@ from pathlib import Path
 from typing import Any, Unpack
 
 from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from pyspark.sql.streaming.query import StreamingQuery
 
+from sluicemq.columns.diverting import diverted_record
 from sluicemq.columns.published import REJECTION
-from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_PACKET_BYTES, MessageTopics
+from sluicemq.columns.publishing import ORDER, PROBLEM, check_messages, encode_messages
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES, USER_TOPIC_PATTERN, MessageTopics
 from sluicemq.kafka.connection import KafkaConnection
 from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.sink import DEFAULT_RECORD_BYTES, sink_options
 from sluicemq.kafka.source import source_options
-from sluicemq.kafka.spark import spark_options
-from sluicemq.kafka.spark_timeouts import failover_options
 from sluicemq.spark import server
 from sluicemq.spark.cluster import Cluster, load_cluster
-from sluicemq.spark.publishing import ORDER, encode_messages
 from sluicemq.spark.sessions import require_connector
 
 Order = str | Column | Sequence[str | Column]
@@ -37,6 +38,7 @@ def write(
     retain: bool = False,
     order_by: Order = (),
     max_packet_size: int | None = None,
+    divert: str | None = None,
     **cluster: Unpack[Cluster],
 ) -> None:
     """Publish each row, and return when Kafka has all of them.
@@ -50,12 +52,14 @@ def write(
         retain: For rows without one.
         order_by: Publishes each topic's rows in this order, so that the last one stays retained.
         max_packet_size: The broker's packet limit. By default it is looked up with the full package, or else 1 MiB.
+        divert: An existing Kafka topic of the same cluster, which gets the invalid rows with their reasons.
         cluster: See `Cluster`.
 
     Raises:
-        ValueError: A column is missing or has the wrong type, or a row is invalid. Other rows may be published.
+        ValueError: A column is missing or has the wrong type, or a row is invalid and not diverted. Other rows may be
+            published.
     """
-    records, options = _prepare(messages, qos, retain, order_by, max_packet_size, cluster)
+    records, options = _prepare(messages, qos, retain, order_by, max_packet_size, divert, cluster)
     try:
         _publisher(options)(records, 0)
     except Exception as error:  # its class differs by version and API
@@ -75,9 +79,10 @@ def write_stream(
     retain: bool = False,
     order_by: Order = (),
     max_packet_size: int | None = None,
+    divert: str | None = None,
     **cluster: Unpack[Cluster],
 ) -> StreamingQuery:
-    """Like `write`, for a stream. Returns the started query, which an invalid row ends with an error.
+    """Like `write`, for a stream. Returns the started query, which an invalid row ends unless it is diverted.
 
     Args:
         messages: As for `write`.
@@ -90,9 +95,10 @@ def write_stream(
         retain: As for `write`.
         order_by: As for `write`, within each micro-batch.
         max_packet_size: As for `write`.
+        divert: As for `write`. Each batch's progress counts them in `observedMetrics`, as `mqtt.diverted`.
         cluster: See `Cluster`.
     """
-    records, options = _prepare(messages, qos, retain, order_by, max_packet_size, cluster)
+    records, options = _prepare(messages, qos, retain, order_by, max_packet_size, divert, cluster)
     writer = records.writeStream.outputMode(output_mode)
     if checkpoint is None and messages.sparkSession.conf.get(_CHECKPOINTS, None) is None:
         checkpoint = _temporary_checkpoint(messages.sparkSession)
@@ -136,7 +142,13 @@ def _temporary_checkpoint(spark: SparkSession) -> str:
 
 
 def _prepare(
-    messages: DataFrame, qos: int, retain: bool, order_by: Order, max_bytes: int | None, cluster: Cluster
+    messages: DataFrame,
+    qos: int,
+    retain: bool,
+    order_by: Order,
+    max_bytes: int | None,
+    divert: str | None,
+    cluster: Cluster,
 ) -> tuple[DataFrame, dict[str, str]]:
     spark = messages.sparkSession
     require_connector(spark)
@@ -144,28 +156,45 @@ def _prepare(
     if server.serves(spark):
         limit = server.packet_limit(kafka, topics)
     else:
-        _check_inbox(spark, kafka, topics)
+        _check_topic(spark, kafka, topics.inbox, "check topic_prefix, or run `sluicemq topics create`")
         limit = MAX_PACKET_BYTES
     order = order_by if isinstance(order_by, Sequence) and not isinstance(order_by, str) else [order_by]
-    return encode_messages(messages, qos, retain, max_bytes or limit, order), {
-        **spark_options(kafka),
-        **failover_options(kafka),
-        "topic": topics.inbox,
-        "kafka.acks": "all",
-        "kafka.enable.idempotence": "true",  # the producer's own retries neither duplicate nor reorder
-        "kafka.max.request.size": str(LARGEST_RECORD_BYTES),
-    }
+    if divert is None:
+        records = encode_messages(messages, qos, retain, max_bytes or limit, order)
+        return records, sink_options(kafka) | {"topic": topics.inbox}
+    if not re.fullmatch(USER_TOPIC_PATTERN, divert) or divert.startswith(f"{topics.prefix}."):
+        raise ValueError(f"divert is {divert!r}: name a Kafka topic of your own, outside {topics.prefix}.*")
+    if server.serves(spark):
+        room = server.record_limit(kafka, divert)
+    else:
+        _check_topic(spark, kafka, divert, "create it")
+        room = DEFAULT_RECORD_BYTES
+    checked = check_messages(messages, qos, retain, max_bytes or limit, order)
+    return _divert_invalid(checked, topics.inbox, divert, room), sink_options(kafka, room)
 
 
-def _check_inbox(spark: SparkSession, kafka: KafkaConnection, topics: MessageTopics) -> None:
-    """Read an empty range of the inbox. Writing to a mistyped prefix could create a topic that nobody reads."""
-    empty = {"subscribe": topics.inbox, "startingTimestamp": "0", "endingTimestamp": "0"}
-    options = source_options(kafka, topics) | empty | {"startingOffsetsByTimestampStrategy": "latest"}
+def _divert_invalid(checked: DataFrame, inbox: str, divert: str, limit: int) -> DataFrame:
+    """Replace `problem` by each record's Kafka `topic`, so that one pass writes both topics."""
+    problem = F.col(PROBLEM)
+    if checked.isStreaming:
+        checked = checked.observe("mqtt", F.count(problem).alias("diverted"))
+    key = F.coalesce("key", F.lit("")).cast("binary")  # a compacted topic rejects null
+    diverted = diverted_record(key, F.col("value"), F.col("headers"), limit, reason=problem)
+    record = F.when(problem.isNull(), F.struct(key.alias("key"), "value", "headers")).otherwise(diverted)
+    topic = F.when(problem.isNull(), inbox).otherwise(divert)
+    order = [ORDER] if ORDER in checked.columns else []
+    return checked.withColumn("record", record).select("record.*", topic.alias("topic"), *order)
+
+
+def _check_topic(spark: SparkSession, kafka: KafkaConnection, topic: str, remedy: str) -> None:
+    """Read an empty range. Writing to a mistyped name could create a topic that nobody reads."""
+    empty = {"subscribe": topic, "startingTimestamp": "0", "endingTimestamp": "0"}
+    options = (
+        source_options(kafka, MessageTopics()) | empty | {"startingOffsetsByTimestampStrategy": "latest"}
+    )
     try:
         spark.read.format("kafka").options(**options).option("fetchOffset.numRetries", "1").load().isEmpty()
     except Exception as error:
         if "UnknownTopicOrPartition" in str(error):
-            raise KafkaNotReadyError(
-                f"Kafka topic {topics.inbox} is missing: check topic_prefix, or run `sluicemq topics create`"
-            ) from None
+            raise KafkaNotReadyError(f"Kafka topic {topic} is missing: {remedy}") from None
         raise

@@ -7,6 +7,7 @@ from pyspark.errors import StreamingQueryException
 from pyspark.sql import functions as F  # noqa: N812
 
 import sluicemq.spark as mqtt
+from contracts.kafka_topics import KafkaTopic
 from contracts.publish_record import MessageProperties, PublishRecord
 from sluicemq.columns.published import published_columns
 from tests.library.messages import COLUMNS, NOW, inbox, publish
@@ -119,3 +120,26 @@ def test_an_invalid_topic_ends_a_stream_with_an_error_that_shows_it(spark, broke
     )
     with pytest.raises(StreamingQueryException, match=r'Cannot publish to "in/1/\+"'):
         mqtt.write_stream(stream, trigger=NOW, **cluster).awaitTermination()
+
+
+def test_invalid_rows_are_diverted_and_counted(spark, broker, cluster, unique, tmp_path):
+    broker.create(rejected := KafkaTopic(unique("rejected"), 1, {"cleanup.policy": "compact"}))
+    publish(broker, "in/1", "in/2", "in/3")
+    stream = mqtt.read_stream(spark, "in/+n", start="earliest", **cluster)
+    rows = stream.selectExpr("'out/' || nullif(n, '2') AS topic", "n AS payload")
+    query = mqtt.write_stream(rows, divert=rejected.name, checkpoint=tmp_path, trigger=NOW, **cluster)
+    query.awaitTermination()
+    assert query.recentProgress[0]["observedMetrics"]["mqtt"]["diverted"] == 1
+
+    batch = spark.range(2).selectExpr("'out/4' AS topic", "repeat('4', int(1 + id * 2e6)) AS payload", "id")
+    mqtt.write(batch, divert=rejected.name, order_by="id", **cluster)
+    assert [one.payload for one in inbox(broker)] == [b"1", b"3", b"4"]
+    keyless, large = broker.records_so_far(rejected.name)
+    assert keyless.value == b"2"
+    assert b"a topic must have" in dict(keyless.headers)["diverted-reason"]
+    assert (large.key, large.value, large.headers[-1]) == (b"out/4", b"4" * 200, ("diverted-cut", b"1"))
+
+    with pytest.raises(ValueError, match="of your own"):
+        mqtt.write(batch, divert=broker.topics.inbox, **cluster)
+    with pytest.raises(Exception, match=r"mistyped.*: create it"):
+        mqtt.write(batch, divert="mistyped", **cluster)

@@ -10,7 +10,7 @@ import pytest
 import sluicemq.spark as mqtt
 from contracts.publish_record import MessageProperties, PublishRecord
 from routing.messages.writer import BatchInboxWriter
-from sluicemq.spark.publishing import encode_messages
+from sluicemq.columns.publishing import encode_messages
 from tests.library.messages import COLUMNS, inbox, publish
 
 pytestmark = pytest.mark.integration

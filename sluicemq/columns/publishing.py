@@ -15,7 +15,7 @@ from sluicemq.columns.validity import is_mqtt_string, is_topic_name
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, MAX_DELAY, MAX_TOPIC_BYTES
 
-ORDER = "order"
+ORDER, PROBLEM = "order", "problem"
 
 _RESERVED = "|".join(map(re.escape, (SYSTEM_PREFIX, EXCLUSIVE_PREFIX, DELAYED_PREFIX)))
 _DELAY = f"\\A{re.escape(DELAYED_PREFIX)}([0-9]{{1,10}})/"
@@ -25,7 +25,23 @@ _SHOWN_CHARACTERS = 200
 def encode_messages(
     messages: DataFrame, qos: int, retain: bool, max_bytes: int, order_by: Sequence[str | Column] = ()
 ) -> DataFrame:
-    """The columns of `COLUMNS` → key, value, headers. An invalid row fails its task with an error that shows its topic.
+    """`check_messages` without `problem`: an invalid row fails its task with an error that shows its topic."""
+    rows, problem = check_messages(messages, qos, retain, max_bytes, order_by), F.col(PROBLEM)
+    # As JSON, so that control characters are escaped.
+    shown = F.regexp_replace(F.to_json(F.array(F.substring("key", 1, _SHOWN_CHARACTERS))), "\\A.|.\\z", "")
+    error = F.raise_error(F.concat(F.lit(REJECTION), shown, F.lit(": "), problem))
+    return rows.withColumn("key", F.when(problem.isNull(), F.col("key")).otherwise(error)).drop(PROBLEM)
+
+
+def check_messages(
+    messages: DataFrame,
+    qos: int,
+    retain: bool,
+    max_bytes: int,
+    order_by: Sequence[str | Column] = (),
+    keep: Sequence[str] = (),
+) -> DataFrame:
+    """The columns of `COLUMNS` → key, value, headers, and `problem`: why the row is invalid, or null.
 
     Args:
         messages: One row per message.
@@ -33,6 +49,7 @@ def encode_messages(
         retain: Replaces a missing or null `retain`.
         max_bytes: The largest message.
         order_by: Columns or SQL expressions, which are added as the struct `order`.
+        keep: Further columns to pass on.
 
     Raises:
         ValueError: A column is missing or has the wrong type, or `qos` is invalid.
@@ -43,16 +60,18 @@ def encode_messages(
     given["qos"] = F.coalesce(given.get("qos", F.lit(None)), F.lit(int(qos)))
     given["retain"] = F.coalesce(given.get("retain", F.lit(None)), F.lit(bool(retain))).cast("int")
     keys = [F.expr(key) if isinstance(key, str) else key for key in order_by]
-    order = {ORDER: F.struct(*keys)} if keys else {}
-    typed = messages.select(*(column.alias(name) for name, column in (given | order).items()))
-    rows = typed.withColumn("headers", _headers(list(given)))
+    others = {name: messages[name] for name in keep} | ({ORDER: F.struct(*keys)} if keys else {})
+    typed = messages.select(*(column.alias(name) for name, column in (given | others).items()))
+    rows = typed.withColumn("headers", message_headers(list(given)))
 
     problem = F.coalesce(*(F.when(~is_valid, why) for is_valid, why in _checks(list(given), max_bytes)))
-    # As JSON, so that control characters are escaped.
-    shown = F.regexp_replace(F.to_json(F.array(F.substring("topic", 1, _SHOWN_CHARACTERS))), "\\A.|.\\z", "")
-    error = F.raise_error(F.concat(F.lit(REJECTION), shown, F.lit(": "), problem))
-    key = F.when(problem.isNull(), F.col("topic")).otherwise(error)
-    return rows.select(key.alias("key"), F.col("payload").alias("value"), "headers", *order)
+    return rows.select(
+        F.col("topic").alias("key"),
+        F.col("payload").alias("value"),
+        "headers",
+        problem.alias(PROBLEM),
+        *others,
+    )
 
 
 def _typed(messages: DataFrame, fields: Mapping[str, T.StructField]) -> dict[str, Column]:
@@ -85,8 +104,8 @@ def _plain_number(number: Column) -> Column:
     return F.coalesce(F.regexp_replace(digits, "(\\.[0-9]+?)0*\\z", "$1"), text)
 
 
-def _headers(columns: list[str]) -> Column:
-    """A header is named like its column, with a hyphen. Null values have none."""
+def message_headers(columns: list[str]) -> Column:
+    """The headers of these typed `COLUMNS`, each named like its column with a hyphen. Null values have none."""
     plain = [
         name for name in COLUMNS if name in columns and name not in ("topic", "payload", "user_properties")
     ]
