@@ -345,6 +345,10 @@ class KafkaTopics(MessageTopics):
         """The messages on which a hook has failed; a router with hooks creates it."""
         return KafkaTopic(f"{self.prefix}.sys.hook.failures", 1, {"retention.ms": str(_DAY_MS)})
 
+    def of_diverted(self) -> KafkaTopic:
+        """The records that Kafka integrations cannot deliver; their job creates it."""
+        return KafkaTopic(f"{self.prefix}.msg.diverted", 1, _INTAKE | {"retention.ms": str(30 * _DAY_MS)})
+
     def of_commands(self) -> KafkaTopic:
         """The topic of `command_answers`, created on first use if it is missing."""
         return KafkaTopic(self.command_answers, 1, {"retention.ms": str(_HOUR_MS)})

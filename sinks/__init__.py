@@ -4,6 +4,8 @@ job         the session sink; its logic is in `persisted`
 archive, messages, historical
             the other sinks, each with its own job
 several     any combination of them in one process
+integrations
+            the job between MQTT and users' Kafka topics
 
 Built on `contracts`, `stores` and pyspark. Never imports edge, routing or admin.
 """

@@ -64,6 +64,8 @@ def stream_log(
     positions: Mapping[int, int | None],
     offsets_per_batch: int = OFFSETS_PER_BATCH,
     fetch_bytes: int = 1 << 20,
+    *,
+    fail_on_loss: bool = False,
 ) -> DataFrame:
     """Stream a topic with all Kafka source columns, in offset order within each partition.
 
@@ -74,6 +76,7 @@ def stream_log(
         positions: The start offset of each partition; None for the earliest.
         offsets_per_batch: Maximum batch size.
         fetch_bytes: How much to fetch of a partition at a time; a larger record is still read.
+        fail_on_loss: Whether records that Kafka has deleted end the query, so that the caller can report them.
     """
     begins = {
         partition: _EARLIEST if next_offset is None else next_offset
@@ -89,7 +92,8 @@ def stream_log(
         # Some producers are transactional; skip aborted records.
         "kafka.isolation.level": "read_committed",
         # Records removed by retention have expired anyway, and a stopped sink would lose the rest too.
-        "failOnDataLoss": "false",
+        "failOnDataLoss": str(fail_on_loss).lower(),
+        "kafka.allow.auto.create.topics": "false",
         "kafka.max.poll.records": str(_POLL_RECORDS),
         "kafka.max.partition.fetch.bytes": str(fetch_bytes),
         "maxOffsetsPerTrigger": str(offsets_per_batch),

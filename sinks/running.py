@@ -7,7 +7,7 @@ import logging
 import signal
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -136,8 +136,6 @@ def run_sinks(
     if len(sinks) > 1:
         for handler in logging.getLogger().handlers:
             handler.addFilter(_add_sink_name)
-    # The supervisor logs batch failures; Py4J would add a Python traceback.
-    logging.getLogger("py4j").setLevel(logging.CRITICAL)
     started = _Started(len(sinks))
     running = [_Running(sink, started, retry_seconds) for sink in sinks]
     failure = None
@@ -147,7 +145,7 @@ def run_sinks(
             one.start_reporting()
         return 0 if _run_in_spark(name, running, telemetry) else 1
     except Exception as error:
-        failure = _explain(error)
+        failure = explain_failure(error)
         if failure is None:
             failure = f"it crashed: {type(error).__name__}: {last_cause(str(error))}"
             raise
@@ -166,7 +164,7 @@ def _check_access(sources: Sequence[Source]) -> None:
         check_access(kafka, read={source.topic for source in own}, write=states)
 
 
-def _explain(error: Exception) -> str | None:
+def explain_failure(error: Exception) -> str | None:
     """The cause of an expected failure of the whole process."""
     if isinstance(error, KafkaIOError):
         return str(error)
@@ -179,26 +177,34 @@ def _explain(error: Exception) -> str | None:
     return None
 
 
-def _run_in_spark(name: str, running: Sequence[_Running], telemetry: TelemetrySettings) -> bool:
+@contextlib.contextmanager
+def job_session(name: str, *settings: SparkSettings) -> Iterator[SparkSession]:
+    """The process's Spark session, which stops when the block ends."""
+    # The job logs a query's failure in one line. Py4J would add a traceback, and Spark hundreds of lines.
+    logging.getLogger("py4j").setLevel(logging.CRITICAL)
     builder = SparkSession.builder.appName(name).config(map=_SESSION)
-    for one in running:
-        builder = builder.config(map=one.sink.settings)
+    for one in settings:
+        builder = builder.config(map=one)
     spark = builder.getOrCreate()
     try:
-        # The supervisor logs a query's failure in one line; Spark would repeat it in hundreds.
         spark.sparkContext.setLogLevel("FATAL")
-        watched = [one.supervise(spark) for one in running]
-        for number in (signal.SIGTERM, signal.SIGINT):
-            signal.signal(number, lambda *_: _stop(running))
-        with observed(name, watched, telemetry.listen, {"spark": CachedCheck(lambda: _check_spark(spark))}):
-            return _run_all(spark, running)
+        yield spark
     finally:
         with contextlib.suppress(*_JVM_GONE):
             spark.stop()
 
 
-def _check_spark(spark: SparkSession) -> Failure | None:
-    """Blocks while the JVM is frozen."""
+def _run_in_spark(name: str, running: Sequence[_Running], telemetry: TelemetrySettings) -> bool:
+    with job_session(name, *(one.sink.settings for one in running)) as spark:
+        watched = [one.supervise(spark) for one in running]
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, lambda *_: _stop(running))
+        with observed(name, watched, telemetry.listen, {"spark": CachedCheck(lambda: check_spark(spark))}):
+            return _run_all(spark, running)
+
+
+def check_spark(spark: SparkSession) -> Failure | None:
+    """The liveness check. It blocks while the JVM is frozen."""
     return Failure("the Spark context has stopped") if spark.sparkContext._jsc.sc().isStopped() else None
 
 

@@ -30,7 +30,8 @@ def submit(
     """Run a Spark job with spark-submit, on this machine or on a cluster.
 
     `router` routes messages (a second one is a standby), `sink` fills the session store, `archive`, `messages` and
-    `statistics` keep histories, `sinks` runs several sinks in one JVM, and `replay` routes past messages again.
+    `statistics` keep histories, `sinks` runs several sinks in one JVM, `replay` routes past messages again, and
+    `integrations` connects MQTT to your own Kafka topics.
 
     After the job's name come its options (`--config`, `--kafka`, …) and those of spark-submit (`--master`,
     `--conf`, …), in any order:

@@ -29,6 +29,7 @@ class Job(StrEnum):
     STATISTICS = "statistics"
     SINKS = "sinks"
     REPLAY = "replay"
+    INTEGRATIONS = "integrations"
 
     @property
     def file(self) -> Path:
@@ -50,6 +51,7 @@ _FILES = {
     Job.STATISTICS: "sinks/historical/job.py",
     Job.SINKS: "sinks/several.py",
     Job.REPLAY: "routing/replay/__main__.py",
+    Job.INTEGRATIONS: "sinks/integrations/job.py",
 }
 _JOBS_IN_IMAGE = "local:///opt/sluicemq/jobs"
 """Where the image built from docs/deploy/images/spark.Dockerfile has the jobs."""

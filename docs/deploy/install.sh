@@ -27,7 +27,8 @@ print(os.path.dirname(importlib.util.find_spec(sys.argv[1]).origin))' "$1"
 }
 ln -sfn "$(place pyspark)" "$folder/spark"
 mkdir -p "$folder/jobs"
-for job in router=routing sink=sinks archive=sinks.archive messages=sinks.messages statistics=sinks.historical; do
+for job in router=routing sink=sinks archive=sinks.archive messages=sinks.messages statistics=sinks.historical \
+    integrations=sinks.integrations; do
     ln -sfn "$(place "${job#*=}")/job.py" "$folder/jobs/${job%%=*}.py"
 done
 ln -sfn "$(place sinks)/several.py" "$folder/jobs/sinks.py"

@@ -1,0 +1,37 @@
+"""What an integration makes of an unexpected error."""
+
+import threading
+from unittest.mock import Mock
+
+from configuration.integrations.kafka import FromKafka
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import KafkaConnection
+from sinks.integrations.integration import Integration
+from sinks.integrations.query import Context
+
+
+def test_it_is_retried_and_shown_without_the_password(tmp_path, monkeypatch, caplog):
+    (config := tmp_path / "c.properties").write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=me\nsasl.password=hunter2\n"
+    )
+    stopping, pauses = threading.Event(), []
+
+    def wait(seconds):
+        pauses.append(seconds)
+        if len(pauses) == 20:
+            stopping.set()
+
+    monkeypatch.setattr(stopping, "wait", wait)
+    error = RuntimeError("Job aborted\nCaused by: bad entry hunter2")
+    monkeypatch.setattr("kafkaio.integration_topic.Offsets", Mock(side_effect=error))
+    table = FromKafka(topic="t", mqtt_topic="t", servers="far.invalid:1", kafka_config=config)
+    integration = Integration(
+        "in", table, Context(KafkaConnection("own.invalid:1"), KafkaTopics(), tmp_path), stopping
+    )
+    integration.run(spark=None)
+
+    state = integration.stats.record("w", 5)
+    assert (state.state, state.last_error) == ("retrying", "The query failed: Caused by: bad entry ***")
+    assert "hunter2" not in f"{state}{caplog.text}"
+    assert integration.has_begun.is_set()
+    assert pauses[0] < pauses[-1] <= 15
