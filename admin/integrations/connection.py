@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar, cast
 
 from admin.integrations.errors import ConnectionEndedError, IntegrationError
-from edge.mqtt.client import ClientConnection
+from edge.mqtt.client import ClientConnection, ClientLimits
 from edge.mqtt.events import (
     ConnAckReceived,
     ConnectionEnded,
@@ -25,6 +25,7 @@ _Result = TypeVar("_Result")
 
 ANSWER_SECONDS = 60.0
 """How long a broker that still answers pings may take for a CONNACK, a SUBACK or the next PUBACK."""
+_LIMITS = ClientLimits(checks_receive_maximum=False)  # Mosquitto 2.0.11 exceeds it with a backlog
 
 
 def reason_text(code: int) -> str:
@@ -38,7 +39,7 @@ class Connection(asyncio.Protocol):
     def __init__(self, name: str, packet: Connect, on_publish: Callable[[Connection, Publish], None]) -> None:
         self._loop = asyncio.get_running_loop()
         self.name, self.is_bridge = name, packet.is_bridge
-        self.core = ClientConnection(packet)
+        self.core = ClientConnection(packet, _LIMITS)
         self.accepted: asyncio.Future[ConnAck] = self._loop.create_future()
         self.ended: asyncio.Future[IntegrationError | None] = self._loop.create_future()
         """Its result is None after `close`."""

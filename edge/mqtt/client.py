@@ -78,7 +78,8 @@ class ClientConnection(Connection):
         self._now = now
         self._use_version(connect.version)
         if connect.version is V5:
-            self._receive_maximum = wanted.receive_maximum or 0xFFFF
+            if self.limits.checks_receive_maximum:
+                self._receive_maximum = wanted.receive_maximum or 0xFFFF
             self._alias_maximum = wanted.topic_alias_maximum or 0
         self._send(connect)
 

@@ -46,5 +46,7 @@ class ClientLimits:
     """Messages queued for the in-flight window."""
     maximum_queued_bytes: int = 268_435_456
     """Bytes of topics and payloads in that queue."""
+    checks_receive_maximum: bool = True
+    """Whether a server that exceeds it is disconnected."""
     confirms_at_once: bool = False
     """Whether messages are acknowledged on arrival, without ``confirm_publish``."""

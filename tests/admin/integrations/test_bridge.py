@@ -102,7 +102,7 @@ async def test_properties_cross_in_both_directions(tmp_path, local, remote, ours
 async def test_tls_with_a_certificate_and_a_password(tmp_path, local, ours, password, without, error):
     files, [port] = write_certificates(tmp_path), free_ports(1)
     await asyncio.to_thread(
-        subprocess.run, ["mosquitto_passwd", "-bc", tmp_path / "passwd", "ann", "right"], check=True
+        subprocess.run, ["mosquitto_passwd", "-c", "-b", tmp_path / "passwd", "ann", "right"], check=True
     )
     (tmp_path / "secret").write_text(f"{password}\r\n", "utf-16")
     listener = f"password_file {tmp_path}/passwd\nlistener {port} 127.0.0.1\nrequire_certificate true\n"
