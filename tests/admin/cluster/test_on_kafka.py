@@ -14,11 +14,16 @@ from admin.cluster.kafka import KafkaObserver
 from admin.cluster.sinks import SinkUrls
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import topic_administration
+from admin.stack.integrations import WORKER_ID, forget_removed
+from admin.stack.stack_kafka import StackKafka
 from contracts import session_census, state_record
 from contracts.consumer_groups import sessions_group
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from tests.admin.cluster.fakes import GATEWAY, ROUTER
+from contracts.topic_overrides import TopicOverrides
+from kafkaio import KafkaConnection
+from kafkaio.settings_log import SettingsLog
+from tests.admin.cluster.fakes import GATEWAY, ROUTER, WEBHOOK
 from tests.conftest import LiveKafka
 from tests.live.peers import eventually
 
@@ -71,6 +76,14 @@ async def test_states_are_followed_and_forgotten(
     again = ObservedCluster(ClusterSettings(kafka.bootstrap, names.prefix))  # reads it from Kafka
     assert again.nodes == []
     again.close()
+
+
+def test_a_stack_forgets_only_its_own_removed_integrations(kafka, names):
+    kept, removed = (replace(WEBHOOK, name=name, worker=WORKER_ID) for name in ("kept", "removed"))
+    produce(kafka, names.states, *map(state_record.encode, (kept, removed, WEBHOOK)))
+    connection = KafkaConnection(kafka.bootstrap)
+    forget_removed(StackKafka(connection, names, TopicOverrides(), is_embedded=True), ["kept"])
+    assert set(SettingsLog(connection, names).read().reports()) == {kept, WEBHOOK}
 
 
 def test_topics(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) -> None:

@@ -1,6 +1,7 @@
 """Which processes a stack runs for an integrations file, and what it checks first."""
 
 from itertools import pairwise
+from pathlib import Path
 
 import pytest
 
@@ -47,3 +48,15 @@ def test_a_mistake_in_the_file_starts_nothing(tmp_path, line, cause):
     with pytest.raises(ConfigurationError, match=cause), embedded_stack(options):
         pass
     assert not options.data.exists()
+
+
+@pytest.mark.parametrize(("more", "others"), [("", []), (WEBHOOK, ["integrations"])])
+def test_a_kafka_table_adds_the_job_with_a_lasting_checkpoint(tmp_path, more, others):
+    text = f'{more}[to_kafka.copy]\nfilter = "#"\ntopic = "copy"'
+    *parts, job = parts_for(tmp_path, text)
+    assert [part.name for part in parts] == others
+    [checkpoint] = map(Path, values_of(job, "--checkpoint"))
+    assert checkpoint.is_relative_to(tmp_path)
+    checkpoint.mkdir()
+    parts_for(tmp_path, text)
+    assert checkpoint.exists()
