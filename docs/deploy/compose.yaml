@@ -3,6 +3,7 @@
 #   docker compose -f docs/deploy/compose.yaml up --build --detach
 #   docker compose -f docs/deploy/compose.yaml run --rm --no-deps admin users add ann
 # Each history sink needs a JVM, so they are optional: --profile archive, --profile messages, --profile statistics.
+# --profile integrations runs the bridges and webhooks of integrations/integrations.toml, and --profile kafka-integrations the rest.
 # Ports are published on loopback only, because clients are not authenticated by default (docs/security.md).
 name: sluicemq
 
@@ -261,6 +262,37 @@ services:
       <<: *kafka-config
       SLUICEMQ_STATISTICS_STORE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
 
+  # For a standby, add --scale integrations=2.
+  integrations:
+    <<: *gateway
+    profiles: [integrations]
+    command:
+      - integrate
+      - /integrations/integrations.toml
+      - --no-kafka-job
+      - --broker=mqtt://gw1
+      - --broker=mqtt://gw2
+    environment:
+      <<: *kafka-config
+      TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
+      # Without authentication, the gateways accept any password.
+      INTEGRATIONS_PASSWORD: ${INTEGRATIONS_PASSWORD:-unused}
+    volumes: ["${INTEGRATIONS:-./integrations}:/integrations:ro"]
+
+  # Run only one. Its position is in the volume.
+  kafka-integrations:
+    <<: *job
+    profiles: [kafka-integrations]
+    command:
+      - sluicemq
+      - submit
+      - integrations
+      - --kafka=${KAFKA_SERVERS:-kafka:9092}
+      - --file=/integrations/integrations.toml
+      - --checkpoint=/checkpoint/integrations
+      - --worker-id=kafka-integrations
+    volumes: ["${INTEGRATIONS:-./integrations}:/integrations:ro", "kafka-integrations:/checkpoint"]
+
 secrets:
   kafka.properties:
     file: ${KAFKA_CONFIG:-./kafka.properties}
@@ -271,3 +303,4 @@ volumes:
   postgres:
   checkpoint:
   archive:
+  kafka-integrations:

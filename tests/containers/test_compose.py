@@ -1,5 +1,6 @@
 """The built images carry messages with the commands, variables, users and mounts of compose.yaml."""
 
+import asyncio
 from contextlib import closing
 
 import pytest
@@ -55,6 +56,33 @@ async def test_a_message_reaches_a_connected_and_an_offline_subscriber(project):
     assert await returned.payloads() == ["21.5"]
     for peer in (online, publisher, returned):
         await peer.client.disconnect()
+
+
+async def test_a_message_reaches_a_webhook(project, tmp_path):
+    requests = []
+
+    async def accept(reader, writer):
+        with closing(writer):
+            requests.append(await reader.readuntil(b"smoke"))
+            writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+
+    async with await asyncio.start_server(accept, HUB, 0) as server:
+        url = f"http://{HUB}:{server.sockets[0].getsockname()[1]}/in"
+        (tmp_path / "integrations.toml").write_text(
+            f'webhook.a = {{ filters = "alarm", url = "{url}", format = "raw" }}'
+        )
+        tmp_path.chmod(0o755)
+        project.services["integrations"]["volumes"][0]["source"] = tmp_path
+        worker = project.start("integrations")
+        worker.wait_for("it has subscribed", lambda: "INTEGRATING" in worker.log)
+        project.wait_until_healthy("integrations")
+        publisher = await connect(project, "gw2")
+        await publisher.publish("alarm", "smoke")
+        await publisher.client.disconnect()
+        await eventually(lambda: bool(requests), "the webhook is called")
+    assert requests[0].startswith(b"POST /in ")
+    worker.terminate()
+    assert worker.wait() == 0, worker.log
 
 
 def test_an_administrator_can_be_added(project):

@@ -27,7 +27,11 @@ def cluster(network, tmp_path_factory):
         cluster.add_node("node-a")
         cluster.add_node("node-b")
         cluster.kubectl("apply", "--kustomize", MANIFESTS)
-        cluster.kubectl("apply", "-f", MANIFESTS / "coordinators.yaml", "-f", MANIFESTS / "edge.yaml")
+        cluster.kubectl(
+            "create", "secret", "generic", "integrations", f"--from-file={DEPLOY / 'integrations'}"
+        )
+        for optional in ("coordinators", "edge", "integrations", "kafka-integrations"):
+            cluster.kubectl("apply", "-f", MANIFESTS / f"{optional}.yaml")
         network.add_names(HUB, "kafka")
         wait_for("the controllers", lambda: cluster.get("serviceaccount", "default"))
         yield cluster
@@ -105,7 +109,7 @@ def test_pod_security_and_rbac_are_enforced(cluster):
         cluster.get("secrets", f"--kubeconfig={cluster.kubeconfig_of('router')}")
 
 
-@pytest.mark.parametrize("app", ["topics", "gateway", "coordinator", "edge", "admin"])
+@pytest.mark.parametrize("app", ["topics", "gateway", "coordinator", "edge", "admin", "integrations"])
 def test_a_read_only_pod_has_valid_settings_and_a_temporary_folder(cluster, kubelet, tmp_path, app):
     pem = write_certificates(tmp_path).broker
     cluster.kubectl("delete", "secret", "mqtt-certificate", "--ignore-not-found")

@@ -1,6 +1,7 @@
 """Alerts and the dashboard are valid, and use only metrics from docs/metrics.md.
 
-The metrics of the admin server and integrations are compared with that page here, the others in tests/live/test_metrics.py.
+The metrics of the admin server and integrations are compared with that page here, the others in
+tests/live/test_metrics.py.
 """
 
 from __future__ import annotations
@@ -112,7 +113,7 @@ def test_the_dashboard_round_trips_through_the_grafana_model() -> None:
 
 def test_the_dashboard_shows_every_component() -> None:
     names = {name.split("_")[1] for _, expression in queries() for name in names_in(expression)}
-    assert names >= {"gateway", "router", "sink", "admin", "health"}
+    assert names >= {"gateway", "router", "sink", "admin", "health", "integration"}
 
 
 def test_no_two_panels_overlap() -> None:

@@ -7,6 +7,7 @@ import pytest
 
 from tests.hosts import kafka
 from tests.hosts.commands import wait_for
+from tests.hosts.integrations import INTEGRATION_UNITS, integration_targets
 from tests.hosts.logs import check_log
 from tests.hosts.prometheus import also_scraping, dashboard_queries, query
 from tests.hosts.recipe import H3, PASSWORD, SERVICES, SLUICEMQ
@@ -17,6 +18,7 @@ from tests.hosts.units import PORTS, RECIPE, ROUTERS, Unit, start_only, wait_rea
 pytestmark = [pytest.mark.hosts, pytest.mark.timeout(1800)]
 
 OTHERS = (*(Unit(SERVICES, name) for name in ("coordinator", "archive", "messages", "statistics")), EDGE_UNIT)
+OTHERS += INTEGRATION_UNITS
 UNITS = (*RECIPE, *OTHERS)
 WRONG_LOGIN = """
 import httpx
@@ -31,6 +33,20 @@ def histories_are_written():
     return SERVICES.sh("find /var/lib/sluicemq-archive/ -name '*.parquet'")
 
 
+def overview():
+    return json.loads(H3.sh(f"{SLUICEMQ} status --json || [ $? = 1 ]"))["overview"]  # 1 is for warnings
+
+
+def integrations_forward():
+    found = overview()["integrations"]
+    workers = {one["name"]: {one["worker"], *one["standbys"]} for one in found}
+    assert workers == {"copied": {"services"}, "posted": {"h1", "h2"}}, found
+    assert all(
+        one["state"] == "running" and one["forwarded"] and one["backlog"] is not None for one in found
+    ), found
+    return query("sluicemq_admin_integration_workers == 2")
+
+
 def dashboard_is_filled():
     queries = dashboard_queries()
     empty = [one for one in queries if not query(one)]
@@ -43,8 +59,7 @@ def watch_start(router):
     seen, since_ms = [], time.time() * 1000
 
     def has_started():
-        status = json.loads(H3.sh(f"{SLUICEMQ} status --json || [ $? = 1 ]"))  # 1 is for warnings
-        own = (one for one in status["overview"]["routers"] if one["router_id"] == router.host.name)
+        own = (one for one in overview()["routers"] if one["router_id"] == router.host.name)
         seen.extend(one for one in own if one["started_at_ms"] > since_ms)
         return seen and seen[-1]["state"] != "starting"
 
@@ -57,15 +72,17 @@ def test_every_unit_works_and_fills_the_dashboard(results):
     assert {unit.name for unit in UNITS} == set(PORTS)
     set_up_site()
     kafka.use_secured_listener(SERVICES, PASSWORD)
-    with also_scraping(OTHERS):
+    with also_scraping(OTHERS), integration_targets():
         start_only(*UNITS)
         watch_start(ROUTERS[1])
         wait_ready(*UNITS)
         assert H3.sh("python", input=WRONG_LOGIN) == "401"
         with checked_traffic(results, is_roaming=False):
             wait_for("the histories", histories_are_written)
+            wait_for("the integrations", integrations_forward, 180, interval=10)
         wait_for("data in every panel", dashboard_is_filled, 60, interval=5)
-    for unit in UNITS:
-        assert unit.metric("process_cpu_seconds_total")
-        assert unit.metric("process_resident_memory_bytes")
-        check_log(unit)
+        for unit in UNITS:
+            assert unit.metric("process_cpu_seconds_total")
+            assert unit.metric("process_resident_memory_bytes")
+            check_log(unit)
+    assert overview()["integrations"] == [], "each unit reports its stop, and can then be forgotten"

@@ -89,7 +89,7 @@ def start_only(*units):
     for host in ALL_HOSTS:
         if host.is_running:
             enabled = host.sh("systemctl list-dependencies --plain multi-user.target")
-            for name in re.findall(r"sluicemq-(\w+)", enabled):
+            for name in re.findall(r"sluicemq-([\w-]+)", enabled):
                 if Unit(host, name) not in units:
                     Unit(host, name).systemctl("disable --now")
     for unit in units:

@@ -39,6 +39,8 @@ stringData:
   identity: postgresql://sluicemq:change-me@postgres:5432/identity
   messages: postgresql://sluicemq:change-me@postgres:5432/messages
   statistics: postgresql://sluicemq:change-me@postgres:5432/statistics
+  # The MQTT password of the optional integration workers.
+  integrations: change-me
 ---
 # Creates missing Kafka topics, and fails if one has wrong settings. Run it first at each upgrade.
 apiVersion: batch/v1

@@ -11,7 +11,8 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           description: A gateway's clients connect to another one. Without any router, messages wait in Kafka; without a sink, its store falls behind.
       - alert: SluiceMQCheckFails
-        expr: sluicemq_health_check_failing{check!="drain"} == 1
+        # Integrations have their own alerts.
+        expr: sluicemq_health_check_failing{check!="drain"} == 1 unless on (instance) sluicemq_integration_state
         for: 2m
         labels:
           severity: critical
@@ -144,6 +145,37 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} records behind"
           description: The sink loses records that it has not stored within Kafka's retention (7 days).
+      - alert: SluiceMQIntegrationHasNoWorker
+        expr: max by (integration) (sluicemq_admin_integration_workers) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No worker runs the integration {{ $labels.integration }}"
+          description: Its messages wait in Kafka. Start a worker, or retire it with sluicemq status --forget-integration.
+      - alert: SluiceMQIntegrationKeepsRetrying
+        expr: sluicemq_integration_state{state="retrying"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: the integration {{ $labels.integration }} keeps retrying"
+          description: Its messages wait in Kafka. sluicemq status shows the last error.
+      - alert: SluiceMQIntegrationIsBehind
+        expr: max by (integration) (sluicemq_integration_backlog_messages) > 100000
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Up to {{ $value }} messages wait for the integration {{ $labels.integration }}"
+          description: It loses messages that it has not forwarded within Kafka's retention. Check its target.
+      - alert: SluiceMQIntegrationHasDeadLetters
+        expr: sum by (integration) (increase(sluicemq_integration_messages_total{outcome="dead_letter"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The integration {{ $labels.integration }} has diverted messages"
+          description: They were invalid, or its target rejected them. sluicemq status shows the last error.
       - alert: SluiceMQDropsMessages
         expr: sum by (instance, reason) (rate(sluicemq_gateway_deliveries_dropped_total[5m])) > 10
         for: 5m

@@ -11,3 +11,5 @@ scrape_configs:
       - targets: ["h1:9464", "h2:9464"]  # gateways
       - targets: ["h1:9465", "h2:9465"]  # routers
       - targets: ["h3:9466", "h3:9470"]  # the sink and the admin server
+      # - targets: ["h1:9473", "h2:9473"]  # the workers for bridges and webhooks
+      # - targets: ["h3:9474"]  # the Kafka integrations

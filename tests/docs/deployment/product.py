@@ -21,6 +21,7 @@ from typer.main import get_command
 from admin.cli.administration import DEFAULT_ADDRESS
 from admin.cli.main import app
 from admin.stack.submit_arguments import split_arguments
+from configuration.integrations.file import read_integrations
 from coordinator.config import CoordinatorConfig
 from edge.gateway.settings.config import GatewayConfig
 from identity import settings as identity_settings
@@ -28,10 +29,12 @@ from routing import job as router
 from sinks import job as sink
 from sinks.archive import job as archive
 from sinks.historical import job as statistics
+from sinks.integrations import job as integrations
 from sinks.messages import job as messages
 from telemetry.settings import FORMAT_VARIABLE, LEVEL_VARIABLE, LISTEN_VARIABLE
 
 DEPLOY = Path(__file__).parents[3] / "docs" / "deploy"
+INTEGRATIONS_FILE = DEPLOY / "integrations" / "integrations.toml"
 
 JOBS: dict[str, Callable[[Sequence[str]], Any]] = {
     "router": router.parse_arguments,
@@ -39,8 +42,11 @@ JOBS: dict[str, Callable[[Sequence[str]], Any]] = {
     "archive": archive.parse_arguments,
     "messages": messages.parse_arguments,
     "statistics": statistics.parse_arguments,
+    "integrations": integrations.parse_arguments,
 }
 """Each job's argument parser, by the name that install.sh gives the job."""
+JOB_SERVICES = [name.replace("integrations", "kafka-integrations") for name in JOBS]
+"""Their units and Compose services. The one called `integrations` is the worker."""
 _JOB_VARIABLES = {
     "sink": {"SLUICEMQ_STORE"},
     "messages": {messages.URL_VARIABLE},
@@ -91,6 +97,12 @@ def _check_sluicemq(words: Sequence[str]) -> tuple[Mapping[str, Any], set[str]]:
     if command.name == "coordinator":
         config = CoordinatorConfig(node=options["node"], kafka=options["kafka"])
         known |= {setting.variable for setting in config.settings().values()}
+    if command.name == "integrate":
+        assert not options["kafka_job"], "the job has its own service"
+        assert options["kafka"], "without it, the worker reports no state"
+        password = read_integrations(INTEGRATIONS_FILE).broker.password
+        assert password.read()
+        known.add(password.env)
     return options, known
 
 

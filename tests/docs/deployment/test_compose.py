@@ -13,7 +13,8 @@ from tests.docs.deployment.compose import ROOT, SECRETS, compose, read_project
 from tests.docs.deployment.dockerfiles import IMAGES, read_image
 from tests.docs.deployment.product import (
     DEPLOY,
-    JOBS,
+    INTEGRATIONS_FILE,
+    JOB_SERVICES,
     admin_port,
     check_command,
     gateway_ports,
@@ -28,9 +29,10 @@ OURS = {
     "gw2": "gateway",
     "coordinator": "gateway",
     "topics": "gateway",
+    "integrations": "gateway",
     "admin": "admin",
     "router2": "spark",
-} | dict.fromkeys(JOBS, "spark")
+} | dict.fromkeys(JOB_SERVICES, "spark")
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +82,8 @@ def test_images_and_mounts_are_valid(services: dict[str, Any]) -> None:
         assert service["image"] == f"sluicemq-{image}:0.2.0"
         # The non-root user can write only to folders that it owns in the image.
         made = {"spark": {"/checkpoint", "/archive"}}.get(image, set())
-        assert {mount["target"] for mount in service.get("volumes", [])} <= made
+        for mount in service.get("volumes", []):
+            assert mount["read_only"] if mount["type"] == "bind" else mount["target"] in made
         assert service["read_only"]
         assert service["cap_drop"] == ["ALL"]
 
@@ -120,6 +123,13 @@ def test_the_kafka_config_is_mounted(services, name):
     assert services[name]["environment"]["SLUICEMQ_KAFKA_CONFIG"] == f"/run/secrets/{secret['source']}"
 
 
+@pytest.mark.parametrize("name", ["integrations", "kafka-integrations"])
+def test_the_integrations_file_is_mounted(services, name):
+    [mount] = [one for one in services[name]["volumes"] if one["type"] == "bind"]
+    assert Path(mount["source"]) == INTEGRATIONS_FILE.parent
+    assert f"{mount['target']}/{INTEGRATIONS_FILE.name}" in " ".join(services[name]["command"])
+
+
 def test_edge_command_and_environment_are_valid(monkeypatch):
     site = {
         "NODE": "site1",
@@ -135,5 +145,12 @@ def test_edge_command_and_environment_are_valid(monkeypatch):
 
 def test_optional_services_start_by_name_only(services: dict[str, Any]) -> None:
     chosen = {name for name, service in services.items() if service.get("profiles")}
-    assert chosen == {"archive", "messages", "statistics", "coordinator"}
+    assert chosen == {
+        "archive",
+        "messages",
+        "statistics",
+        "coordinator",
+        "integrations",
+        "kafka-integrations",
+    }
     assert all(services[name]["profiles"] == [name] for name in chosen)

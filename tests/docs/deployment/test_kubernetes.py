@@ -15,6 +15,7 @@ import yaml
 from admin.stack.router import slots_for
 from admin.stack.spark_submit import spark_defaults
 from admin.stack.submit_arguments import read_properties, split_arguments
+from configuration.integrations.bridge import BrokerUrl
 from routing.supervision.role import HAND_OVER_SECONDS
 from telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.product import (
@@ -138,7 +139,8 @@ def test_manifests_match_the_kubernetes_schema(resource: Any) -> None:
 
 def test_kustomization_lists_all_required_manifests() -> None:
     listed = KUSTOMIZATION["resources"]
-    assert {*listed, *TEMPLATES, "coordinators.yaml", "edge.yaml"} == {path.name for path in MANIFESTS}
+    optional = {"coordinators.yaml", "edge.yaml", "integrations.yaml", "kafka-integrations.yaml"}
+    assert {*listed, *TEMPLATES, *optional} == {path.name for path in MANIFESTS}
 
 
 @pytest.mark.parametrize("found", started(), ids=lambda found: found.name)
@@ -253,6 +255,28 @@ def test_the_driver_service_excludes_executors() -> None:
         ports["driver"],
         ports["blocks"],
     )
+
+
+def test_integration_workers_may_reach_the_gateways_and_kafka(monkeypatch):
+    specs, worker = {nameof(one): one.get("spec") for one in resources()}, pod("StatefulSet-integrations")
+    options = check_command(worker.container["command"], environment_of(worker), monkeypatch)
+    [gateways] = map(BrokerUrl.parse, options["broker"])
+    assert gateways.port in [one["port"] for one in specs[f"Service-{gateways.host}"]["ports"]]
+    policy = specs["NetworkPolicy-integrations"]
+    assert policy["podSelector"]["matchLabels"] == worker.labels
+    allowed = {one["port"] for rule in policy["egress"] for one in rule["ports"]}
+    assert allowed >= {53, gateways.port, int(options["kafka"].rpartition(":")[2])}
+
+
+def test_one_kafka_job_runs_with_a_durable_checkpoint(monkeypatch):
+    job = pod("StatefulSet-kafka-integrations")
+    [spec] = [one["spec"] for one in resources() if nameof(one) == job.name]
+    options = check_command(job.container["command"], environment_of(job), monkeypatch)
+    mounts = {one["name"]: one["mountPath"] for one in job.container["volumeMounts"]}
+    [claim] = spec["volumeClaimTemplates"]
+    assert options["context"].checkpoint.is_relative_to(mounts[claim["metadata"]["name"]])
+    assert options["file"].is_relative_to(mounts["integrations"])
+    assert spec["replicas"] == 1
 
 
 def test_a_router_has_time_to_hand_over():

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from telemetry.settings import LISTEN_VARIABLE
-from tests.docs.deployment.product import DEPLOY, JOBS, admin_port, check_command, gateway_ports
+from tests.docs.deployment.product import DEPLOY, JOB_SERVICES, admin_port, check_command, gateway_ports
 
 pytestmark = pytest.mark.system
 
@@ -97,11 +97,14 @@ def test_commands_and_environment_are_valid(path: Path, monkeypatch: pytest.Monk
     [start] = values(path, "ExecStart")
     environment, command = environment_of(path), shlex.split(start.replace("%l", "host1"))
     check_command(command, environment, monkeypatch)
+    loaded = {value.partition(":")[0] for value in values(path, "LoadCredential")}
+    assert set(re.findall(r"%d/(\S+)", start)) <= loaded
 
 
 def test_every_component_has_a_unit() -> None:
     assert {path.stem.removeprefix("sluicemq-") for path in UNITS} == {
-        *JOBS,
+        *JOB_SERVICES,
+        "integrations",
         "gateway",
         "edge",
         "coordinator",
