@@ -65,7 +65,7 @@ class Connection(asyncio.Protocol):
 
     async def subscribe(self, subscriptions: Sequence[Subscription]) -> tuple[int, ...]:
         """The SUBACK's reason codes; raises `IntegrationError`."""
-        suback = self._loop.create_future()
+        suback: asyncio.Future[tuple[int, ...]] = self._loop.create_future()
         if not self.ended.done():
             self._subacks[self.core.subscribe(subscriptions)] = suback
             self.flush_soon()

@@ -62,7 +62,7 @@ class Broker(Tls):
     """Several addresses of one cluster are tried in turn."""
     username: str | None = None
     password: Secret | None = None
-    keep_alive_seconds: int = Field(15, ge=1, le=65_535)
+    keep_alive_seconds: int = Field(default=15, ge=1, le=65_535)
 
     @model_validator(mode="after")
     def _is_consistent(self) -> Self:
@@ -90,12 +90,12 @@ class Bridge(Broker):
     url: Urls
     topics: tuple[BridgedTopics, ...] = Field(min_length=1)
     version: Annotated[Literal["5", "3.1.1"], BeforeValidator(lambda one: str(one).removesuffix(".0"))] = "5"
-    client_id: str | None = Field(None, min_length=1)
+    client_id: str | None = Field(default=None, min_length=1)
     """On the remote broker; by default the same as here."""
     try_private: bool = True
     """Whether MQTT 3.1.1 first tries Mosquitto's bridge flag."""
-    max_in_flight: int = Field(1_000, ge=1, le=10_000)
+    max_in_flight: int = Field(default=1_000, ge=1, le=10_000)
     """Unacknowledged publishes to the remote broker."""
-    max_disconnects: int | None = Field(None, ge=1)
+    max_disconnects: int | None = Field(default=None, ge=1)
     """A message is diverted when the remote broker has closed this many connections on it. By default it waits."""
     dead_letter_topic: Topic | None = None

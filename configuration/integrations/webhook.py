@@ -40,12 +40,12 @@ class Webhook(Tls):
     url: Text
     method: Literal["POST", "PUT", "PATCH"] = "POST"
     format: Literal["json", "raw"] = "json"
-    batch_size: int = Field(1, ge=1, le=1_000)
-    concurrency: int | None = Field(None, ge=1, le=64)
+    batch_size: int = Field(default=1, ge=1, le=1_000)
+    concurrency: int | None = Field(default=None, ge=1, le=64)
     """Requests at a time, each for other topics. By default 8, and 1 for batches."""
     headers: dict[str, Text] = Field(default_factory=dict)
     signing_secret: Secret | None = None
-    timeout_seconds: float = Field(10.0, gt=0, le=3_600)
+    timeout_seconds: float = Field(default=10.0, gt=0, le=3_600)
     dead_letter_topic: Topic | None = None
 
     @model_validator(mode="after")
