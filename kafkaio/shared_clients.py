@@ -85,7 +85,9 @@ class SharedClients:
         with self._lock:
             if (lookup := self._lookups.get(only)) is None:
                 lookup = self._lookups[only] = Future()
-                threading.Thread(target=self._look_up, args=[only], name="lookup", daemon=True).start()
+                threading.Thread(
+                    target=self._look_up, args=[only, lookup], name="lookup", daemon=True
+                ).start()
         return lookup
 
     def retry(self, request: Callable[[float], _Result], seconds: float) -> _Result:
@@ -124,6 +126,9 @@ class SharedClients:
         with self._lock:
             replaced = [self._queries, self._admin]
             self._queries, self._admin, self._connected_at = None, None, time.monotonic()
+            idle, self._idle, self._lookups = self._idle, {}, {}
+        for consumer in idle:
+            _later(0, consumer.close)
         # A client must outlive its requests: it cannot be destroyed by its own thread, which completes them.
         _later(2 * self.round_trip.request_seconds, replaced.clear)
 
@@ -132,6 +137,7 @@ class SharedClients:
         """Borrow a consumer with `RANGE_SETTINGS`."""
         with self._lock:
             idle = self._idle.popitem()[0] if self._idle else None
+            connected_at = self._connected_at
         consumer = idle if idle is not None else new_consumer(self.connection, RANGE_SETTINGS)
         is_usable = True
         try:
@@ -141,7 +147,7 @@ class SharedClients:
             is_usable = error.args[0].code() == KafkaError._INTR
             raise
         finally:
-            if is_usable:
+            if is_usable and connected_at == self._connected_at:
                 consumer.unassign()
                 self._keep(consumer)
             else:
@@ -153,13 +159,14 @@ class SharedClients:
             for _ in range(_PREPARED - len(self._idle)):
                 self._keep(new_consumer(self.connection, RANGE_SETTINGS))
 
-    def _look_up(self, only: str | None) -> None:
+    def _look_up(self, only: str | None, lookup: Future[Topics]) -> None:
         try:
             outcome: Topics | Exception = self.topics(only, self.round_trip.request_seconds)
         except Exception as error:
             outcome = error.with_traceback(None)
         with self._lock:
-            lookup = self._lookups.pop(only)
+            if self._lookups.get(only) is lookup:
+                del self._lookups[only]
         if isinstance(outcome, Exception):
             lookup.set_exception(outcome)
         else:
