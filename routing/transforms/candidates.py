@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.columns.candidates import candidate_of_shape, candidates_of_shapes, split_shapes
@@ -21,24 +22,28 @@ def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFra
     in-band route. An in-band row has a kind, a node and a null route key, so the join passes it through; the others
     have a null node. A route that is both in-band and in the table can yield a duplicate, which the consumer drops.
     """
-    compiled, generic = split_shapes(shapes)
-    levels = F.col("levels")
-    keys = [F.col("topic"), *(candidate_of_shape(F.col("topic"), levels, shape) for shape in compiled)]
-    candidates = [F.array(*map(_candidate, keys))]
-    if generic:
-        candidates.append(F.transform(candidates_of_shapes(F.col("topic"), levels, generic), _candidate))
-    hits = F.coalesce("hits", F.array().cast(ROUTES_DDL))
-    kept = [name for name in publishes.columns if name != "hits"]
-    found = F.col("found")
+    found, unpacked = _columns(publishes.sparkSession, frozenset(shapes))
+    kept = [F.col(name) for name in publishes.columns if name != "hits"]
     # A separate column: Spark does not eliminate common subexpressions in an explode, and would split once per level.
     split = publishes.select(*kept, "hits", F.split("topic", "/").alias("levels"))
-    return split.select(*kept, F.explode(F.concat(*candidates, hits)).alias("found")).select(
-        *kept,
+    return split.select(*kept, found).select(*kept, *unpacked)
+
+
+@lru_cache(maxsize=1)
+def _columns(_spark: SparkSession, shapes: frozenset[Shape]) -> tuple[Column, list[Column]]:
+    compiled, generic = split_shapes(list(shapes))
+    topic, levels, found = F.col("topic"), F.col("levels"), F.col("found")
+    keys = [topic, *(candidate_of_shape(topic, levels, shape) for shape in compiled)]
+    candidates = [F.array(*map(_candidate, keys))]
+    if generic:
+        candidates.append(F.transform(candidates_of_shapes(topic, levels, generic), _candidate))
+    hits = F.coalesce("hits", F.array().cast(ROUTES_DDL))
+    return F.explode(F.concat(*candidates, hits)).alias("found"), [
         found["filter"].alias("filter"),
         F.when(found["node"].isNull(), found["filter"]).alias("route_key"),
         found["kind"].alias("hit_kind"),
         found["node"].alias("node"),
-    )
+    ]
 
 
 def _candidate(key: Column) -> Column:

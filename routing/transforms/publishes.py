@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.columns.headers import publisher_headers
@@ -37,30 +38,30 @@ def read_publishes(
         limit: The largest record that the destination topics accept, in bytes.
         keep: Drops the larger ones.
     """
-    topic = F.col("key").cast("string")
-    value = F.coalesce(F.col("value"), F.lit(b""))
-    is_topic = F.col("key").isNotNull() & (F.octet_length("key") > 0) & F.is_valid_utf8(topic)
+    filled, has_topic, decoded = _columns(records.sparkSession)
     return (
-        records.select(
-            "key",
-            value.alias("value"),
-            known_headers(F.col("headers")).alias("headers"),
-            "partition",
-            "offset",
-            *kept,
-        )
-        .where(is_topic & (F.octet_length("key") <= MAX_TOPIC_BYTES))
+        records.select(*filled, *kept)
+        .where(has_topic)
         .transform(keep, has_room(exact_guard, limit), OVERSIZE)
-        .select(
-            topic.alias("topic"),
-            "value",
-            publisher_headers(F.col("headers")).alias("headers"),
-            "partition",
-            "offset",
-            in_band_routes(F.col("headers")).alias("hits"),
-            *kept,
-        )
+        .select(*decoded, *kept)
     )
+
+
+@lru_cache(maxsize=1)
+def _columns(_spark: SparkSession) -> tuple[list[Column], Column, list[Column]]:
+    topic, headers = F.col("key").cast("string"), F.col("headers")
+    position = F.col("partition"), F.col("offset")
+    value = F.coalesce(F.col("value"), F.lit(b""))
+    filled = [F.col("key"), value.alias("value"), known_headers(headers).alias("headers"), *position]
+    is_topic = F.col("key").isNotNull() & (F.octet_length("key") > 0) & F.is_valid_utf8(topic)
+    decoded = [
+        topic.alias("topic"),
+        F.col("value"),
+        publisher_headers(headers).alias("headers"),
+        *position,
+        in_band_routes(headers).alias("hits"),
+    ]
+    return filled, is_topic & (F.octet_length("key") <= MAX_TOPIC_BYTES), decoded
 
 
 def has_room(exact_guard: bool, limit: int = MAX_ROUTED_RECORD_BYTES) -> Column:

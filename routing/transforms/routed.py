@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
+from typing import NamedTuple
 
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.application_shares import MAX_TARGET, TARGET_PATTERN
@@ -65,20 +67,44 @@ def address_records(
         F.col("kind") == PROBE_KIND,
         answer_headers(generation, F.col("table_partition"), F.col("table_version")),
     )
+    address = _address(targets.sparkSession, topics, has_rules, bool(kafka_topics))
+    destination, is_possible = address.destination, address.is_possible
+    headers = F.concat(F.col("headers"), F.coalesce(answer, F.array().cast(HEADERS_DDL)), address.headers)
+    if backlog is not None:
+        ends = F.create_map(*(F.lit(value).cast("long") for pair in backlog.ends.items() for value in pair))
+        is_new = F.col("offset") >= F.coalesce(ends[address.source.cast("long")], F.lit(0))
+        is_possible &= is_new | destination.isin(*sorted(backlog.topics))
+    targets = targets.where(is_possible)
+    if missing:
+        is_message = F.col("topic") != PROBE_KEY
+        targets = keep(targets, ~(is_message & destination.isin(*sorted(missing))), MISSING_TOPIC)
+    records = targets.select(
+        destination.alias("topic"), address.key.alias("key"), "value", headers.alias("headers")
+    )
+    return records.where(~F.col("topic").isin(*sorted(quarantine))) if quarantine else records
+
+
+class _Address(NamedTuple):
+    is_possible: Column
+    destination: Column
+    key: Column
+    headers: Column
+    source: Column
+    """The partition of `tbmq.msg.all`."""
+
+
+@lru_cache(maxsize=1)
+def _address(_spark: SparkSession, topics: KafkaTopics, has_rules: bool, has_kafka_topics: bool) -> _Address:
     is_share = F.col("kind") == SHARE
     is_kafka = F.col("kind") == KAFKA
     name = F.col("topic")
-    if kafka_topics:
+    if has_kafka_topics:
         name = F.when(is_kafka, F.ltrim(name, F.lit("\0"))).otherwise(name)
     # A derived message is keyed like its original: one task writes both, in order.
     source = F.col("partition") % RULE_STRIDE if has_rules else F.col("partition")
     shared = F.concat(F.lit(SHARE_PREFIX), F.col("node"), F.lit("/"), F.col("filter"))
     filter = F.when(is_share, shared).otherwise(F.col("filter"))
-    headers = F.concat(
-        F.col("headers"),
-        F.coalesce(answer, F.array().cast(HEADERS_DDL)),
-        routed_headers(name, F.col("partition"), F.col("offset"), filter),
-    )
+    headers = routed_headers(name, F.col("partition"), F.col("offset"), filter)
     is_device = F.col("kind") == DEVICE
     # A longer key could exceed Kafka's record size limit.
     is_client = F.octet_length("node").between(1, MAX_TOPIC_BYTES)
@@ -90,7 +116,7 @@ def address_records(
         F.when(is_device, is_client).when(is_share, is_group).when(is_app_share, is_target).otherwise(is_node)
     )
     way, key = F.when(is_device, topics.persisted), F.when(is_device, F.col("node"))
-    if kafka_topics:
+    if has_kafka_topics:
         is_possible = is_kafka | is_possible
         way, key = way.when(is_kafka, F.col("node")), key.when(is_kafka, name)
     destination = (
@@ -99,19 +125,6 @@ def address_records(
         .when(is_share, topics.shares)
         .otherwise(F.concat(F.lit(topics.downlink_prefix), F.col("node")))
     )
-    if backlog is not None:
-        ends = F.create_map(*(F.lit(value).cast("long") for pair in backlog.ends.items() for value in pair))
-        is_new = F.col("offset") >= F.coalesce(ends[source.cast("long")], F.lit(0))
-        is_possible &= is_new | destination.isin(*sorted(backlog.topics))
-    targets = targets.where(is_possible)
-    if missing:
-        is_message = F.col("topic") != PROBE_KEY
-        targets = keep(targets, ~(is_message & destination.isin(*sorted(missing))), MISSING_TOPIC)
-    records = targets.select(
-        destination.alias("topic"),
-        # Keying by source partition keeps its records in one destination partition, in order (I4).
-        key.when(is_share, shared).otherwise(source.cast("string")).alias("key"),
-        "value",
-        headers.alias("headers"),
-    )
-    return records.where(~F.col("topic").isin(*sorted(quarantine))) if quarantine else records
+    # Keying by source partition keeps its records in one destination partition, in order (I4).
+    key = key.when(is_share, shared).otherwise(source.cast("string"))
+    return _Address(is_possible, destination, key, headers, source)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from functools import lru_cache
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.probe_record import PROBE_KIND
@@ -38,16 +39,7 @@ def join_routes(
         "route_key", F.col("node").alias("table_node"), F.col("kind").alias("table_kind"), *_TABLE_COLUMNS[1:]
     )
     kept = [name for name in candidates.columns if name not in ("route_key", "hit_kind", "node")]
-    is_hit = F.col("node").isNotNull()
-    # Only the table answers probes.
-    hit_kind = F.nullif(F.col("hit_kind"), F.lit(PROBE_KIND))
-    kind = F.when(is_hit, hit_kind).otherwise(F.col("table_kind"))
-    answers = F.when(F.col("table_kind") == PROBE_KIND, probing_node(F.col("headers")))
-    node = F.coalesce(F.col("node"), F.col("table_node"), answers)
-    is_taken = takes(F.col("kind"), is_acknowledged(F.col("headers")))
-    if kafka_topics:
-        # Any producer to `tbmq.msg.all` can forge in-band routes, so allow only topics that a rule names.
-        is_taken = is_taken | ((F.col("kind") == KAFKA) & F.col("node").isin(*sorted(kafka_topics)))
+    node, kind, is_taken = _columns(candidates.sparkSession, frozenset(kafka_topics))
     if in_band is not None:
         found = F.struct("filter", F.col("table_kind").alias("kind"), F.col("table_node").alias("node"))
         is_repeated = F.col("table_node").isNotNull() & F.array_contains(in_band, found)
@@ -58,6 +50,21 @@ def join_routes(
     if fences_from is not None:
         joined = joined.where(check_fence(fences_from))  # first, because a fence has no node
     return joined.where(F.col("node").isNotNull() & is_taken)
+
+
+@lru_cache(maxsize=1)
+def _columns(_spark: SparkSession, kafka_topics: frozenset[str]) -> tuple[Column, Column, Column]:
+    is_hit = F.col("node").isNotNull()
+    # Only the table answers probes.
+    hit_kind = F.nullif(F.col("hit_kind"), F.lit(PROBE_KIND))
+    kind = F.when(is_hit, hit_kind).otherwise(F.col("table_kind"))
+    answers = F.when(F.col("table_kind") == PROBE_KIND, probing_node(F.col("headers")))
+    node = F.coalesce(F.col("node"), F.col("table_node"), answers)
+    is_taken = takes(F.col("kind"), is_acknowledged(F.col("headers")))
+    if kafka_topics:
+        # Any producer to `tbmq.msg.all` can forge in-band routes, so allow only topics that a rule names.
+        is_taken = is_taken | ((F.col("kind") == KAFKA) & F.col("node").isin(*sorted(kafka_topics)))
+    return node, kind, is_taken
 
 
 def takes(kind: Column, acknowledged: Column) -> Column:
