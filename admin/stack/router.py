@@ -16,7 +16,7 @@ from admin.kafka_topics import topic_administration
 from admin.stack.data_folder import DataFolder
 from admin.stack.java import LEAN_MEMORY
 from admin.stack.spark_cluster import SparkCluster
-from admin.stack.spark_submit import submit_command, submit_environment
+from admin.stack.spark_submit import ROUTER_JIT, submit_command, submit_environment
 from admin.stack.supervisor import Part
 from configuration.sources import FILE_VARIABLE
 from contracts.kafka_topics import KafkaTopics
@@ -32,13 +32,6 @@ SECONDS_TO_START = 600.0
 _SCRAPE_SECONDS = 2.0
 _HEAP = ("-Xms128m", "-Xmn48m", *LEAN_MEMORY)
 """A message lives for microseconds, but the JVM fills whatever young generation it gets."""
-_JIT = (
-    "-XX:+UnlockDiagnosticVMOptions",
-    f"-XX:CompilerDirectivesFile={Path(__file__).with_name('router-jit.json')}",
-)
-"""Limits the C2 compiler to the code that runs per message. Optimizing Spark's planner too takes a third of a core for
-minutes, which Kafka and the gateways on the same machine need. The plan's one generated loop is left out as well: C2
-needs seconds for it, and again whenever a new kind of record takes another branch."""
 
 
 def router_names(count: int) -> list[str]:
@@ -89,7 +82,7 @@ def router_part(
     command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
     command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
-    environment["SPARK_SUBMIT_OPTS"] += f" {shlex.join((*_HEAP, *_JIT))}"
+    environment["SPARK_SUBMIT_OPTS"] += f" {shlex.join((*_HEAP, *ROUTER_JIT))}"
     return Part(name, command, milestones=(STARTED,), environment=environment, stop_timeout=20.0)
 
 

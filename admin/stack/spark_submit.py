@@ -20,6 +20,13 @@ from admin.stack.process import SAFE_IMPORTS
 
 ARCHIVE = "router"
 """The class archive of every job: one file, whose pages all JVMs of a stack share."""
+ROUTER_JIT = (
+    "-XX:+UnlockDiagnosticVMOptions",
+    f"-XX:CompilerDirectivesFile={Path(__file__).with_name('router-jit.json')}",
+)
+"""Limits the C2 compiler to the code that runs per message. Optimizing Spark's planner too takes a third of a core for
+minutes, which Kafka and the gateways on the same machine need. The plan's one generated loop is left out as well: C2
+needs seconds for it, and again whenever a new kind of record takes another branch."""
 
 
 def submit_command(

@@ -14,7 +14,13 @@ from pathlib import Path
 
 from admin.errors import UsageError
 from admin.stack.jars import connector_jars, delta_jars
-from admin.stack.spark_submit import installed_spark_home, package_folder, spark_defaults, spark_environment
+from admin.stack.spark_submit import (
+    ROUTER_JIT,
+    installed_spark_home,
+    package_folder,
+    spark_defaults,
+    spark_environment,
+)
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
 from sluicemq.formats.archive import ArchiveFormat
 
@@ -115,10 +121,10 @@ def build_submission(job: Job, words: Sequence[str]) -> Submission:
     for name, value in settings.items():
         command += ["--conf", f"{name}={value}"]
     file = f"{_JOBS_IN_IMAGE}/{job}.py" if in_image else str(job.file)
-    return Submission(
-        [*command, *given.spark_options, file, *given.job_options],
-        _environment(home, master, remote_driver=remote_driver),
-    )
+    environment = _environment(home, master, remote_driver=remote_driver)
+    if job is Job.ROUTER and _is_local(master) and "SPARK_SUBMIT_OPTS" not in os.environ:
+        environment["SPARK_SUBMIT_OPTS"] = shlex.join(ROUTER_JIT)
+    return Submission([*command, *given.spark_options, file, *given.job_options], environment)
 
 
 def has_remote_driver(given: SubmitArguments) -> bool:

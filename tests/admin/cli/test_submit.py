@@ -51,6 +51,7 @@ def test_a_job_runs_locally_by_default(printed, job):
     assert "delta-spark" not in line.settings["spark.driver.extraClassPath"]
     assert line.environment["PYSPARK_PYTHON"] == sys.executable
     assert line.environment["SPARK_LOCAL_IP"] == "127.0.0.1"
+    assert ("router-jit.json" in line.environment.get("SPARK_SUBMIT_OPTS", "")) == (job == "router")
 
 
 def test_options_of_spark_and_of_the_job_can_be_mixed(printed):
@@ -69,7 +70,7 @@ def test_a_cluster_gets_the_connector_and_can_reach_the_driver(printed, monkeypa
     assert line.settings["spark.jars"].startswith("mine.jar,")
     assert "spark-sql-kafka" in line.settings["spark.jars"]
     assert line.settings["spark.cores.max"] == "4"
-    assert "SPARK_LOCAL_IP" not in line.environment
+    assert not {"SPARK_LOCAL_IP", "SPARK_SUBMIT_OPTS"} & line.environment.keys()
     assert line.environment["PYSPARK_PYTHON"] == "./env/bin/python"
     assert line.environment["PYSPARK_DRIVER_PYTHON"] == sys.executable
 
