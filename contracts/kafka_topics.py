@@ -149,11 +149,6 @@ class KafkaTopics(MessageTopics):
         return f"{self.prefix}.msg.downlink.shared.{node}"
 
     @property
-    def sessions(self) -> str:
-        """The state of persistent sessions: compacted, each partition written by its owner only."""
-        return f"{self.prefix}.client.session"
-
-    @property
     def session_requests(self) -> str:
         """Ordered session events, applied by each partition's owner."""
         return f"{self.prefix}.client.session.event.request"

@@ -178,6 +178,8 @@ class ConnectionEnded:
     is_sent_partial: bool = False
     """Whether a lost node may have sent further messages, which this connection has not reached."""
     history: StoredHistory | None = None
+    reason: str = ""
+    """For its presence message; empty if unknown."""
 
 
 @dataclass(frozen=True, slots=True)

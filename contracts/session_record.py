@@ -5,8 +5,8 @@ All records of a client are in the partition of its client id, and only that par
 * client id: the session.
 * client id + U+0000 + filter: a subscription.
 * client id + U+0000 + U+0000, followed by `q2:<packet id>` for an inbound QoS 2 exchange, `will:<connection>` for a
-  will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, or `return:<name>` for
-  messages that have to return to share groups.
+  will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, `return:<name>` for
+  messages that have to return to share groups, or `presence:<sequence>` for a postponed presence message.
 
 A tombstone deletes the entry.
 """
@@ -20,6 +20,7 @@ from typing import Any
 
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
+from contracts.presence_record import PresenceChange
 from contracts.session_event import (
     NEVER,
     ConnectRequested,
@@ -40,6 +41,7 @@ _EXCHANGE = SEPARATOR + "q2:"
 _PROGRESS = SEPARATOR + "app"
 _WILL = SEPARATOR + "will:"
 _RETURN = SEPARATOR + "return:"
+_PRESENCE = SEPARATOR + "presence:"
 _NO_WILL = Will("", b"")
 
 
@@ -97,10 +99,24 @@ class PendingReturn:
     """The groups that the client had subscribed to at QoS 0 or 1."""
 
 
-KeyPart = str | int | Part | WillPart | ReturnPart | None
+@dataclass(frozen=True, slots=True)
+class PresencePart:
+    """One of a client's postponed presence messages. It can outlive the session."""
+
+    sequence: int
+
+
+KeyPart = str | int | Part | WillPart | ReturnPart | PresencePart | None
 """What a key names: a filter, a packet id, another part of a session, or None: the session itself."""
-SessionPart = Subscription | InboundExchange | Progress | StoredWill | PendingReturn
+SessionPart = Subscription | InboundExchange | Progress | StoredWill | PendingReturn | PresenceChange
 """The entries that are stored alongside a `SessionRecord`."""
+_RECORD_TYPES: dict[type, type[SessionPart]] = {
+    str: Subscription,
+    int: InboundExchange,
+    Part: Progress,
+    ReturnPart: PendingReturn,
+    PresencePart: PresenceChange,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,6 +205,11 @@ def return_key(client_id: str, name: str) -> bytes:
     return f"{client_id}{SEPARATOR}{_RETURN}{name}".encode()
 
 
+def presence_key(client_id: str, sequence: int) -> bytes:
+    """The key of a postponed presence message."""
+    return f"{client_id}{SEPARATOR}{_PRESENCE}{sequence}".encode()
+
+
 def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
     """Split a key into the client id and the entry that it names.
 
@@ -203,6 +224,8 @@ def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
             return client_id, Part.PROGRESS
         if part.startswith(_RETURN):
             return client_id, ReturnPart(part.removeprefix(_RETURN))
+        if part.startswith(_PRESENCE):
+            return client_id, PresencePart(int(part.removeprefix(_PRESENCE)))
         if part.startswith(_WILL) and part != _WILL:
             return client_id, WillPart(part.removeprefix(_WILL))
         return client_id, int(part.removeprefix(_EXCHANGE)) if part.startswith(SEPARATOR) else part or None
@@ -242,18 +265,12 @@ def decode(
                 if pending is None
                 else replace(session, pending=from_fields(ConnectRequested, pending))
             )
-        if part is Part.PROGRESS:
-            return from_fields(Progress, fields)
-        if isinstance(part, ReturnPart):
-            return from_fields(PendingReturn, fields)
         if isinstance(part, WillPart):
             will = will_record.decode(headers)
             if will is None:
                 raise RecordError("the record of a will has no will in its headers")
             return replace(from_fields(StoredWill, fields), will=will)
-        if isinstance(part, str):
-            return from_fields(Subscription, fields)
-        return from_fields(InboundExchange, fields)
+        return from_fields(_RECORD_TYPES[type(part)], fields)
     except (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
         raise RecordError("a session record's value is not a JSON object of the documented form") from None
 

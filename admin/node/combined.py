@@ -41,7 +41,7 @@ class Gateway:
         self._shutdown = AsyncExitStack()  # runs in reverse order
         self._shutdown.push_async_callback(coordinator.stop)
         self._shutdown.push_async_callback(asyncio.to_thread, control.stop)
-        self._shutdown.push_async_callback(self._await_wills)
+        self._shutdown.push_async_callback(self._await_owners)
         self._shutdown.push_async_callback(self.edge.stop)
 
     async def start(self) -> tuple[str, int]:
@@ -58,7 +58,7 @@ class Gateway:
         """Disconnect the clients, then leave the cluster."""
         await self._shutdown.aclose()
 
-    async def _await_wills(self) -> None:
-        """This may be the last coordinator, so it stays until the wills of its own clients are published."""
-        if offsets := await self.edge.sessions.will_offsets():
+    async def _await_owners(self) -> None:
+        """This may be the last coordinator, so it stays until its own clients' wills and presence are published."""
+        if offsets := await self.edge.sessions.awaited_offsets():
             await self.coordinator.sessions.await_applied(offsets)

@@ -59,6 +59,9 @@ class CoordinatorSection(Section):
     """Strategies by group, `group=strategy;group=strategy`. The group of `$queue/<filter>` is `$queue`."""
     delayed_max: Annotated[int, Field(ge=0)] = 0
     """Pending `$delayed/<seconds>/<topic>` messages in the cluster; more are rejected with 0x97. 0 for no limit."""
+    presence: bool = False
+    """Publish each change of a client's state on `$SYS/clients/<client>/state`, at QoS 1 and in order. Use the same on
+    all coordinators."""
     sessions_limit: Annotated[int, Field(ge=0), Env("MQTT_SESSIONS_LIMIT")] = 0
     """Sessions in the cluster, online or offline; 0 for no limit. New ones above it get CONNACK 0x97 (MQTT 3: code 3).
     Simultaneous connects may exceed it slightly. Use the same on all coordinators."""

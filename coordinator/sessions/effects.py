@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from contracts.command_answer import CommandAnswer
 from contracts.persisted_record import Message
+from contracts.presence_record import PresenceChange
 from contracts.session_event import DisconnectWanted, SessionAnswer, Subscription
 from contracts.session_record import SessionPart, SessionRecord, StoredWill
 from contracts.subscription_record import DEVICE_KIND
@@ -98,6 +99,15 @@ class PublishWill:
 
 
 @dataclass(frozen=True, slots=True)
+class PublishPresence:
+    """A presence message for `tbmq.msg.all`, unless it has to wait (presence.py)."""
+
+    change: PresenceChange
+    is_stored: bool = False
+    """Whether it was postponed before."""
+
+
+@dataclass(frozen=True, slots=True)
 class Unsubscribe:
     """A tombstone in `tbmq.client.subscriptions`."""
 
@@ -143,6 +153,7 @@ Effect = (
     | Return
     | Recover
     | PublishWill
+    | PublishPresence
     | Unsubscribe
     | Subscribe
     | Clear

@@ -100,6 +100,7 @@ class Owner(GroupRole[OwnedPartition]):
         self._topics, self._tombstones, self._returns = topics, tombstones, returns
         self._node_fences = NodeFences(kafka, topics)
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
+        self._has_presence = config.presence
         self._liveness, self._transactions, self._fences = liveness, transactions, fences
         self._quotas: Quotas | None = None
         self._counts: SessionCountReader | None = None
@@ -135,7 +136,8 @@ class Owner(GroupRole[OwnedPartition]):
 
     @override
     def load(self, takeover: Takeover) -> OwnedPartition:
-        return OwnedPartition(takeover, self._topics, Ownership(self._removal_delay_ms, self._quotas))
+        ownership = Ownership(self._removal_delay_ms, self._quotas, has_presence=self._has_presence)
+        return OwnedPartition(takeover, self._topics, ownership)
 
     @override
     def rebalanced(self, *, is_lost: bool) -> None:

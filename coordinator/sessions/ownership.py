@@ -9,7 +9,7 @@ A session is in one of three states, or there is none:
 While a session is CONNECTED or LINGERING, a new connection waits as `pending`, and the holder's node is asked to
 disconnect. The grant follows the holder's end or the loss of its node, so at most one connection is granted (I7). A
 will is published from here, when its delay or its session ends (I8). Only a gateway before 0.2.0 delays a will itself,
-which makes the session LINGERING.
+which makes the session LINGERING. Presence reports each step into and out of CONNECTED, and a persistent session's end.
 
 It does no I/O and reads no clock, so a new owner continues exactly from the last commit.
 """
@@ -21,8 +21,20 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
+from contracts import presence_record
 from contracts.application_progress import Progress, updated
 from contracts.command_answer import DONE, NO_SESSION, NOT_CONNECTED
+from contracts.presence_record import (
+    CLEAN_START,
+    DELETED,
+    EXPIRED,
+    NEW_SESSION,
+    NODE_LOST,
+    RESUMED,
+    TYPE_CHANGED,
+    UNKNOWN,
+    PresenceChange,
+)
 from contracts.session_census import Census
 from contracts.session_event import (
     ADMINISTRATIVE_ACTION,
@@ -58,6 +70,7 @@ from contracts.session_record import (
     KeyPart,
     Part,
     PendingReturn,
+    PresencePart,
     ReturnPart,
     SessionPart,
     SessionRecord,
@@ -75,6 +88,7 @@ from coordinator.sessions.effects import (
     Clear,
     Disconnect,
     Effect,
+    PublishPresence,
     PublishWill,
     Release,
     Store,
@@ -82,6 +96,7 @@ from coordinator.sessions.effects import (
     Unsubscribe,
 )
 from coordinator.sessions.late_events import is_superseded, restored
+from coordinator.sessions.presence import Presence
 from coordinator.sessions.quotas import Quotas, is_counted_application
 from coordinator.sessions.removals import Leftovers, Removals
 from coordinator.sessions.returns.state import ShareReturns
@@ -94,7 +109,7 @@ REMOVAL_DELAY_MS = 600_000
 """How long an APPLICATION's Kafka topic outlives the session by default."""
 
 MOST_WILL_BYTES = 16 << 20
-"""Approximate bytes of wills in one step, which keeps its transaction well within the timeout."""
+"""Approximate bytes of wills and presence in one step, which keeps its transaction well within the timeout."""
 
 MOST_EFFECTS = 20_000
 """A step ends no further session once it has this many effects, because CONNECTs wait for its transaction."""
@@ -108,7 +123,13 @@ Process = tuple[str, str]
 class Ownership:
     """The sessions of one partition."""
 
-    def __init__(self, removal_delay_ms: int = REMOVAL_DELAY_MS, quotas: Quotas | None = None) -> None:
+    def __init__(
+        self,
+        removal_delay_ms: int = REMOVAL_DELAY_MS,
+        quotas: Quotas | None = None,
+        *,
+        has_presence: bool = False,
+    ) -> None:
         """`quotas` is None without session limits."""
         self._quotas = quotas
         self._applications = 0
@@ -124,6 +145,7 @@ class Ownership:
         self._progress: dict[str, Progress] = {}
         """The positions of persistent applications."""
         self._wills = StoredWills()
+        self.presence = Presence(is_enabled=has_presence)
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
         self._leftovers = Leftovers(removal_delay_ms)
@@ -156,10 +178,12 @@ class Ownership:
             self._wills.restore(
                 client_id, part.connection, record if isinstance(record, StoredWill) else None
             )
-        elif isinstance(record, SessionRecord):
-            self._put(client_id, record)
+        elif isinstance(part, PresencePart):
+            self.presence.restore(
+                client_id, part.sequence, record if isinstance(record, PresenceChange) else None
+            )
         elif part is None:
-            self._put(client_id, None)
+            self._put(client_id, record if isinstance(record, SessionRecord) else None)
         elif part is Part.PROGRESS:
             self._progress.pop(client_id, None)
         elif isinstance(part, str):
@@ -212,9 +236,7 @@ class Ownership:
         yield self._store(client_id, replace(session, pending=replace(event, will=None)))
         if session.node == event.node and session.boot != event.boot:
             # A node id has one incarnation at a time, so the holder has ended.
-            yield from self._release(
-                client_id, session.expiry, _ended_at(session, now_ms), now_ms, _sent(session)
-            )
+            yield from self._release_lost(client_id, now_ms)
 
     def _ended(self, client_id: str, event: ConnectionEnded, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
@@ -240,6 +262,7 @@ class Ownership:
             session = self._sessions[client_id] = replace(session, history=event.history)
         if is_known and not lingers and not event.is_will_left:
             yield from self._wills.drop(client_id, event.connection)
+        yield from self._disconnected(client_id, (event.reason or UNKNOWN) if is_known else NODE_LOST, now_ms)
         if session.state == LINGERING:
             yield from self._release(client_id, session.expiry, session.ended_at_ms, now_ms, _sent(session))
         elif lingers:
@@ -328,7 +351,7 @@ class Ownership:
             for before in earlier:
                 yield from self.returns.replaced(client_id, before)
         elif event.action == CLEAR and session.state == OFFLINE:
-            yield from self._end(client_id, _known_sent(session), now_ms)
+            yield from self._end(client_id, _known_sent(session), DELETED, now_ms)
             yield reply(event, DONE)
         elif event.action == CLEAR or (event.action == DISCONNECT and session.state == CONNECTED):
             if event.action == CLEAR:
@@ -351,14 +374,17 @@ class Ownership:
     def next_deadline_ms(self) -> int | None:
         """When `expire` may have something to do; None for never."""
         deadlines = [self._expiries[0][0]] if self._expiries else []
-        others = (one.next_deadline_ms for one in (self.removals, self._leftovers, self._wills))
+        others = (
+            one.next_deadline_ms for one in (self.removals, self._leftovers, self._wills, self.presence)
+        )
         return min([*deadlines, *(at for at in others if at is not None)], default=None)
 
     def expire(self, now_ms: int, most: int = 1_000) -> list[Effect]:
-        """End up to `most` expired sessions, oldest first; also publish due wills and delete what is due."""
+        """End up to `most` expired sessions, oldest first; also publish and delete what is due."""
         effects: list[Effect] = [
             *self.removals.due(now_ms, self.returns),
             *self._wills.due(now_ms, most, MOST_WILL_BYTES),
+            *self.presence.due(now_ms, most, MOST_WILL_BYTES),
         ]
         leftovers = ((one, self._sessions.get(one)) for one in self._leftovers.due(now_ms, most))
         effects += (Clear(one) for one, session in leftovers if session is None or not session.is_persistent)
@@ -369,9 +395,9 @@ class Ownership:
             at_ms, client_id = heapq.heappop(self._expiries)
             session = self._sessions.get(client_id)
             if session is not None and session.expires_at_ms == at_ms:
-                ended = list(self._end(client_id, _known_sent(session), now_ms))
+                ended = list(self._end(client_id, _known_sent(session), EXPIRED, now_ms))
                 effects += ended
-                most, room = most - 1, room - _will_bytes(ended)
+                most, room = most - 1, room - _published_bytes(ended)
         return effects
 
     @property
@@ -417,15 +443,26 @@ class Ownership:
         for client_id in heapq.nsmallest(most, held):
             if room <= 0 or len(effects) >= MOST_EFFECTS:
                 break
-            session = self._sessions[client_id]
-            released = list(
-                self._release(client_id, session.expiry, _ended_at(session, now_ms), now_ms, _sent(session))
-            )
+            released = list(self._release_lost(client_id, now_ms))
             effects += released
-            room -= _will_bytes(released)
+            room -= _published_bytes(released)
         return effects
 
     # steps
+
+    def _disconnected(self, client_id: str, reason: str, now_ms: int) -> Iterable[Effect]:
+        """The presence of a connection's end. A LINGERING session has reported it already."""
+        session = self._sessions[client_id]
+        if session.state != CONNECTED:
+            return ()
+        return self.presence.changed(client_id, session, presence_record.OFFLINE, reason, now_ms)
+
+    def _release_lost(self, client_id: str, now_ms: int) -> Iterator[Effect]:
+        session = self._sessions[client_id]
+        yield from self._disconnected(client_id, NODE_LOST, now_ms)
+        yield from self._release(
+            client_id, session.expiry, _ended_at(session, now_ms), now_ms, _sent(session)
+        )
 
     def _release(
         self, client_id: str, expiry: int, ended_at_ms: int, now_ms: int, sent: tuple[int, ...] | None
@@ -450,7 +487,7 @@ class Ownership:
             if sent is None and session.client_type != APPLICATION:  # whose groups need not know
                 yield from self._leave_groups(client_id, session.node)
         else:
-            yield from self._end(client_id, sent, now_ms)
+            yield from self._end(client_id, sent, DELETED if session.is_cleared else EXPIRED, now_ms)
         if pending is not None:
             yield from self._grant(client_id, pending, now_ms)
 
@@ -461,7 +498,8 @@ class Ownership:
             has_expired = expires_at_ms is not None and expires_at_ms <= now_ms
             # The two client types queue messages in different places, so a change of type ends the session.
             if connect.clean_start or has_expired or connect.client_type != session.client_type:
-                yield from self._end(client_id, _known_sent(session), now_ms)  # [MQTT-3.1.2-4]
+                reason = EXPIRED if has_expired else CLEAN_START if connect.clean_start else TYPE_CHANGED
+                yield from self._end(client_id, _known_sent(session), reason, now_ms)  # [MQTT-3.1.2-4]
                 session = None
             else:
                 yield from self._wills.settle_waiting(client_id, connect.at_ms)
@@ -489,6 +527,8 @@ class Ownership:
             history=None if session is None else session.history,
         )
         yield self._store(client_id, granted)
+        reason = NEW_SESSION if session is None else RESUMED
+        yield from self.presence.changed(client_id, granted, presence_record.ONLINE, reason, now_ms)
         if granted.is_persistent and granted.client_type == APPLICATION:
             yield from self.removals.cancel(client_id)
         answer = Granted(
@@ -525,10 +565,14 @@ class Ownership:
             if is_group(subscription.filter):
                 yield Subscribe(client_id, node, subscription)
 
-    def _end(self, client_id: str, sent: tuple[int, ...] | None, now_ms: int) -> Iterator[Effect]:
+    def _end(
+        self, client_id: str, sent: tuple[int, ...] | None, reason: str, now_ms: int
+    ) -> Iterator[Effect]:
         """Delete the session and all its state. `sent` is None if unknown."""
         session = self._sessions[client_id]
         yield from self._wills.publish(client_id, session.connection)  # [MQTT-3.1.2-8]
+        if session.is_persistent:
+            yield from self.presence.changed(client_id, session, presence_record.ENDED, reason, now_ms)
         yield from self.returns.application_ended(client_id, sent)
         shared = tuple(one for one in self.subscriptions(client_id) if is_group(one.filter))
         for filter in self._subscriptions.pop(client_id, {}):
@@ -604,8 +648,12 @@ def _known_sent(session: SessionRecord) -> tuple[int, ...] | None:
     return None if session.is_sent_unknown else session.sent
 
 
-def _will_bytes(effects: Iterable[Effect]) -> int:
-    return sum(effect.stored.will.size for effect in effects if isinstance(effect, PublishWill))
+def _published_bytes(effects: Iterable[Effect]) -> int:
+    return sum(
+        effect.stored.will.size if isinstance(effect, PublishWill) else effect.change.size
+        for effect in effects
+        if isinstance(effect, PublishWill | PublishPresence)
+    )
 
 
 def rejection(client_id: str, connect: ConnectRequested, reason: int) -> Answer:

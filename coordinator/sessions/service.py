@@ -17,6 +17,7 @@ from coordinator.sessions.leases import Leases
 from coordinator.sessions.liveness import Liveness
 from coordinator.sessions.node_id import await_sole_use, check_not_leased
 from coordinator.sessions.owner import Owner
+from coordinator.sessions.presence_publications import PresencePublications
 from coordinator.sessions.releases import Releases
 from coordinator.sessions.returns.reader import QueueReader
 from coordinator.sessions.returns.scheduler import ReturnScheduler
@@ -59,7 +60,9 @@ class SessionsService:
         returns = ReturnScheduler(QueueReader(context, offline, self._stopping.is_set), subscriptions.groups)
         publisher = publishing.batch_publisher(self._stopping.is_set)
         wills = WillPublications(kafka, topics, context.partitioner, publisher)
-        transactions = Transactions(context, wills, Releases(ended))
+        transactions = Transactions(
+            context, wills, PresencePublications(context.node, publisher), Releases(ended)
+        )
         fences = Fences(kafka, topics, self._leases)
         self.owner = Owner(context, self.liveness, transactions, fences, subscriptions.tombstones, returns)
         self.dispatcher = Dispatcher(
@@ -96,7 +99,9 @@ class SessionsService:
         context, topic = self._context, self._context.topics.session_requests
         seconds = context.round_trip.limit(_APPLY_SECONDS, _JOIN_ROUND_TRIPS)
         if not await asyncio.to_thread(await_committed, context.kafka, self._group, topic, offsets, seconds):
-            log.warning("Stopping before all wills are published; the next session owner will publish them")
+            log.warning(
+                "Stopping before all wills and presence are published; the next session owner will do that"
+            )
 
     async def stop(self) -> None:
         """Leave the groups. Call it once this node's last session event is durable."""

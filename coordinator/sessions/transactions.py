@@ -26,6 +26,7 @@ from coordinator.sessions.effects import (
     Clear,
     Disconnect,
     Effect,
+    PublishPresence,
     PublishWill,
     Release,
     Reply,
@@ -35,6 +36,7 @@ from coordinator.sessions.effects import (
 )
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.plain_effects import PlainEffects
+from coordinator.sessions.presence_publications import PresencePublications
 from coordinator.sessions.releases import Releases
 from coordinator.sessions.topic_removal import TopicRemoval
 from coordinator.sessions.will_publications import WillPublications
@@ -57,10 +59,16 @@ _Response = tuple[KafkaTopic, bytes, bytes]
 class Transactions:
     """Turns effects into records."""
 
-    def __init__(self, context: CoordinatorContext, wills: WillPublications, releases: Releases) -> None:
+    def __init__(
+        self,
+        context: CoordinatorContext,
+        wills: WillPublications,
+        presence: PresencePublications,
+        releases: Releases,
+    ) -> None:
         kafka, topics = context.kafka, context.topics
         self._kafka, self._topics, self._destinations = kafka, topics, context.destinations
-        self._wills, self._releases, self._context = wills, releases, context
+        self._wills, self._presence, self._releases, self._context = wills, presence, releases, context
         self._plain = PlainEffects(kafka, topics, context.partitions[topics.subscriptions])
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
@@ -82,6 +90,7 @@ class Transactions:
         returns = self._releases.returns(effects)
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
+        presence = self._presence.prepare(decided) if PublishPresence in map(type, effects) else None
 
         def write(transaction: Transaction) -> None:
             for returned in returns:
@@ -94,12 +103,11 @@ class Transactions:
                     transaction.produce(topic.name, value, key, partition=0)
             if prepared is not None:  # last: from here until the commit, later publishes are held back
                 self._wills.write(transaction, prepared)
+            if presence:
+                self._presence.write(transaction, presence)
 
         batch.commit([self._offset(one) for one, _ in decided], write)
-        for returned in returns:
-            counters = self._context.counters
-            counters.shared_returned += len(returned.messages)
-            counters.drop_shared(sent=returned.dropped_sent, unreachable=returned.dropped_without_topic)
+        self._count(returns)
         for topic, key, value in responses:
             if topic.name in unavailable:
                 self._defer(topic.name, key, value)
@@ -110,6 +118,12 @@ class Transactions:
         if self._deferred is not None:
             self._deferred.purge(blocking=False)
             self._deferred = None
+
+    def _count(self, returns: list[Return]) -> None:
+        for returned in returns:
+            counters = self._context.counters
+            counters.shared_returned += len(returned.messages)
+            counters.drop_shared(sent=returned.dropped_sent, unreachable=returned.dropped_without_topic)
 
     def _offset(self, owned: OwnedPartition) -> TopicPartition:
         census = session_census.encode(owned.ownership.census)

@@ -1,4 +1,4 @@
-"""The two Kafka topics through which messages are read and published, and the size limits of their records."""
+"""The Kafka topics that the Spark library reads and writes, and the size limits of their records."""
 
 from __future__ import annotations
 
@@ -47,3 +47,8 @@ class MessageTopics:
     def inbox(self) -> str:
         """Messages from any Kafka producer, which a coordinator publishes like a client's."""
         return f"{self.prefix}.msg.inbox"
+
+    @property
+    def sessions(self) -> str:
+        """The state of all sessions: compacted, each partition written by its owner only."""
+        return f"{self.prefix}.client.session"

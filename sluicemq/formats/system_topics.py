@@ -6,6 +6,8 @@ BROKER = "$SYS/broker"
 """The values of the whole cluster are under this, by Mosquitto's names."""
 BROKERS = "$SYS/brokers"
 """Lists the running nodes. A node's own topics are under `$SYS/brokers/<node>/`."""
+PRESENCE = "$SYS/clients/+/state"
+"""Matches the presence messages of all clients."""
 
 
 def is_bridge_state(topic: str, client_id: str) -> bool:

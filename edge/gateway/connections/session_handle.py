@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from itertools import count
 
+from contracts.presence_record import ABANDONED
 from contracts.session_event import DEVICE, NEVER, Subscription
 
 # A random id per connection would cost more than the rest of the handle.
@@ -90,6 +91,8 @@ class SessionHandle:
     previous connection still apply."""
     is_sent_partial: bool = False
     """As in `ConnectionEnded`."""
+    end_reason: str = ABANDONED
+    """Why it ended, for presence. The default stays if it was never accepted."""
     may_decline: bool = False
     packet_ids: tuple[int, ...] = ()
     """As in its grant."""

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Protocol
 
 from contracts.link.port import Done
+from contracts.presence_record import NODE_LOST
 from contracts.session_event import ConnectionEnded as Ended
 from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Rejected, StoredHistory
 from contracts.wall_clock import epoch_ms
@@ -24,8 +25,10 @@ from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.matching.history import SubscriptionHistory
 from edge.gateway.matching.last_sent import LastSent
+from edge.gateway.monitoring.client_details import reason_name
+from edge.gateway.sessions.awaited_ends import AwaitedEnds
 from edge.gateway.sessions.connect_policy import ConnectPolicy
-from edge.gateway.sessions.wills import TriggeredWills, will_of
+from edge.gateway.sessions.wills import will_of
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties
@@ -79,7 +82,8 @@ class Clients:
         self._node, self._context = context.config.node, context
         self._counters, self._link = context.counters, context.link
         self._registry, self._events, self._delivery, self._spooling = registry, events, delivery, spooling
-        self.wills = TriggeredWills()
+        self.awaited_ends = AwaitedEnds()
+        self._awaits_every_end = context.config.presence and not context.link.is_remote
         self._policy = ConnectPolicy(context)
         self._waiting_since: dict[SessionHandle, float] = {}
         self._loop = asyncio.get_running_loop()
@@ -119,6 +123,7 @@ class Clients:
         elif handle.phase is Phase.REQUESTED:
             self.release(handle, None)
         elif handle.phase is Phase.CONNECTED:
+            handle.end_reason = end_reason(connection, event)
             self._leave(handle, event.will_wanted)
 
     # from session owners
@@ -286,6 +291,7 @@ class Clients:
             is_unfed=handle.sent is None,
             is_sent_partial=handle.is_sent_partial,
             history=_stored_history(self._registry[handle]),
+            reason=handle.end_reason,
         )
         self._send(handle, ended)
         self.remove(handle)
@@ -311,7 +317,8 @@ class Clients:
         if self._spooling is not None:
             done = self._spooling.sending(handle, event)
         else:
-            done = self.wills.sending() if isinstance(event, Ended) and event.is_will_left else None
+            is_awaited = isinstance(event, Ended) and (event.is_will_left or self._awaits_every_end)
+            done = self.awaited_ends.sending() if is_awaited else None
         self._events.send(handle.client_id, event, done)
 
     def _sweep(self) -> None:
@@ -377,6 +384,11 @@ class Clients:
             connection.settled = published
         else:
             published()
+
+
+def end_reason(connection: Connection, event: ConnectionEnded) -> str:
+    """The `reason` in the presence message of an accepted connection's end."""
+    return NODE_LOST if connection.is_fenced else reason_name(event.reason_code)
 
 
 def _stored_history(connection: Connection) -> StoredHistory | None:

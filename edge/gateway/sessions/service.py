@@ -49,8 +49,10 @@ class Sessions:
         self._answers.stop()
         self._events.flush()
 
-    async def will_offsets(self) -> dict[int, int]:
-        """After `stop`: by partition of the owners' log, the offset of this node's last event that triggers a will."""
+    async def awaited_offsets(self) -> dict[int, int]:
+        """After `stop`: by partition of the owners' log, the offset of the last of this node's `AwaitedEnds`."""
         return (
-            await self.clients.wills.last_offsets(_STOP_TIMEOUT) if isinstance(self.clients, Clients) else {}
+            await self.clients.awaited_ends.last_offsets(_STOP_TIMEOUT)
+            if isinstance(self.clients, Clients)
+            else {}
         )

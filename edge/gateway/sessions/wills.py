@@ -6,46 +6,14 @@ resumed (I8).
 
 from __future__ import annotations
 
-import asyncio
-from contextlib import suppress
 from dataclasses import replace
 
-from contracts.link.port import Done, Result
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
 from contracts.will_record import Will
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.headers import message_properties
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
-
-
-class TriggeredWills:
-    """Where the ends that trigger wills are in the owners' log, so that a stopping gateway can wait for the owners."""
-
-    def __init__(self) -> None:
-        self._offsets: dict[int, int] = {}
-        self._unwritten = 0
-        self._all_written = asyncio.Event()
-
-    def sending(self) -> Done:
-        """The callback for such an event."""
-        self._unwritten += 1
-        self._all_written.clear()
-        return self._written
-
-    async def last_offsets(self, seconds: float) -> dict[int, int]:
-        """By partition, the offset of the last such event. Waits this long at most for those on their way."""
-        if self._unwritten:
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._all_written.wait(), seconds)
-        return dict(self._offsets)
-
-    def _written(self, result: Result) -> None:
-        if result.offset >= 0:
-            self._offsets[result.partition] = result.offset
-        self._unwritten -= 1
-        if not self._unwritten:
-            self._all_written.set()
 
 
 def will_of(connection: Connection) -> Will | None:

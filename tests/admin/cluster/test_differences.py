@@ -28,6 +28,7 @@ OTHER_VALUES = {
     "applications_limit": 1,
     "application_topic_properties": "retention.ms:1",
     "app_removal_delay": 1,
+    "presence": True,
 }
 
 

@@ -154,6 +154,7 @@ def test_an_edge_cannot_set_the_node_routes_or_time(topic):
         lambda t: t.append(Log.SUBSCRIPTIONS, subscription_record.encode_key("c" * 2_200_000, "t"), None),
         lambda t: t.publish("a/#"),
         lambda t: t.publish("$SYS/brokers/other/uptime"),
+        lambda t: t.publish("$SYS/clients/id/state"),
         lambda t: t.append(Log.SESSION_EVENTS, b"c", ended("other")),
         lambda t: t.append(Log.SESSION_EVENTS, b"c", session_event.encode(CommandGiven("1", "clear"))),
         lambda t: t.append(Log.SUBSCRIPTIONS, OWN_KEY, b'{"filter":"own","node":"other"}'),

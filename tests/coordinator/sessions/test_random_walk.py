@@ -3,6 +3,9 @@
 Checked at every step: no two live connections of one client (I7), each grant's session is what a plain oracle says it
 is, no application's topic is removed while the client needs it, and no will is published twice, or for a session that
 goes on (I8). Checked at the end: each will was published that had to be.
+
+Presence is postponed at random. It reports every grant and end once and in order, and its last message agrees with the
+stored session after every transaction, and with the gateways at the end.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from dataclasses import dataclass, field, replace
 import pytest
 
 from contracts.application_progress import Progress
+from contracts.presence_record import PresenceChange
 from contracts.session_event import (
     APPLICATION,
     CHANGE,
@@ -39,12 +43,14 @@ from coordinator.sessions.effects import (
     Answer,
     Disconnect,
     Effect,
+    PublishPresence,
     PublishWill,
     RemoveTopic,
     Store,
     StoreRemoval,
 )
 from coordinator.sessions.ownership import Ownership, Process
+from coordinator.sessions.presence import RETRY_MS
 
 ID = "id"
 STEPS = 500
@@ -125,6 +131,33 @@ class Wills:
                 self.void.add(connection)
 
 
+class BackEnd:
+    """A subscriber to presence, and a model of it that is derived only from grants."""
+
+    def __init__(self) -> None:
+        self.received: list[PresenceChange] = []
+        self.until_last_grant: list[tuple[str, str, str]] = []
+        self.is_persistent = False
+
+    def granted(self, asked: ConnectRequested, session_present: bool) -> None:
+        self.until_last_grant = self.expected(is_connected=False, has_session=session_present)
+        self.until_last_grant.append(("online", asked.connection, asked.node))
+        self.is_persistent = session_present or asked.expiry > 0
+
+    def expected(self, is_connected: bool, has_session: bool) -> list[tuple[str, str, str]]:
+        states = ["offline"] * (not is_connected) + ["ended"] * (self.is_persistent and not has_session)
+        since = [(state, *last[1:]) for last in self.until_last_grant[-1:] for state in states]
+        return self.until_last_grant + since
+
+    def check(self, stored: dict[bytes, object]) -> None:
+        changes = self.received + [one for one in stored.values() if isinstance(one, PresenceChange)]
+        session = stored.get(ID.encode())
+        expected = self.expected(session is not None and session.state == CONNECTED, session is not None)
+        assert [(one.state, one.connection, one.node) for one in changes] == expected
+        sequences = [one.sequence for one in changes]
+        assert sequences == sorted(set(sequences))
+
+
 @dataclass
 class Gateway:
     """One incarnation of a node."""
@@ -149,11 +182,13 @@ class World:
         self.now = 1
         self.log: deque[SessionEvent] = deque()
         self.stored: dict[bytes, object] = {}
-        self.owner = Ownership(REMOVAL_DELAY_MS)
+        self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True)
         self.gateways = {node: Gateway(node, f"{node}-0") for node in ("gw1", "gw2", "gw3")}
         self.dead: list[Process] = []
         self.oracle = Oracle()
         self.wills = Wills()
+        self.back_end = BackEnd()
+        self.routes, self.chance_to_fit = random.Random(seed), (1.0, 0.9, 0.5)[seed % 3]
         self.grants = 0
         self.removed = 0
         self.asked: dict[str, ConnectRequested] = {}
@@ -322,7 +357,8 @@ class World:
         """The owner works, is replaced, expires sessions, or notices a loss."""
         choice = self.random.random()
         if choice < 0.05:
-            self.owner = Ownership(REMOVAL_DELAY_MS)
+            self.now += 1
+            self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True)
             for key, record in self.stored.items():
                 self.owner.restore(*decode_key(key), record)  # type: ignore[arg-type]
             for client_id, due_at_ms in self.removals.items():
@@ -383,6 +419,16 @@ class World:
 
     def take(self, effects: list[Effect]) -> None:
         """What the owner decided reaches Kafka at once, and gateways later."""
+        for effect in [one for one in effects if isinstance(one, PublishPresence)]:
+            is_due, stored = self.owner.presence.settle(
+                effect, fits=self.routes.random() < self.chance_to_fit
+            )
+            self.back_end.received += [effect.change] * is_due
+            effects += filter(None, [stored])
+        self.write(effects)
+        self.back_end.check(self.stored)
+
+    def write(self, effects: list[Effect]) -> None:
         for effect in effects:
             if isinstance(effect, Store):
                 if effect.record is None:
@@ -412,6 +458,7 @@ class World:
     def check(self, answer: Granted) -> None:
         self.grants += 1
         expected = self.oracle.granted(self.asked[answer.connection], self.now)
+        self.back_end.granted(self.asked[answer.connection], answer.session_present)
         self.wills.granted(answer.session_present)
         assert (answer.application and answer.application.floor) == self.oracle.progress
         assert answer.session_present == (expected is not None)
@@ -433,3 +480,7 @@ def test_session_invariants_hold_on_a_random_walk(seed: int) -> None:
     assert world.grants > 3
     for connection in world.wills.wanted:
         assert world.wills.published[connection] == (connection not in world.wills.void)
+    world.chance_to_fit = 1.0
+    world.take(world.owner.expire(world.now + RETRY_MS))
+    last = world.back_end.received[-1]
+    assert (last.state, last.connection) == ("online", *world.gateways["gw1"].live)

@@ -27,6 +27,7 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
         "SLUICEMQ_APPLICATION_CLIENTS": "app.*",
         "SLUICEMQ_APP_REMOVAL_DELAY_SEC": "1",
         "SLUICEMQ_EXCLUSIVE_SUBSCRIPTIONS": "true",
+        "SLUICEMQ_PRESENCE": "true",
         # The edge's lease must outlast a restart of Kafka, however slow the machine is.
         "SLUICEMQ_LEASE_SEC": f"{SECONDS_TO_COME_BACK:.0f}",
     }

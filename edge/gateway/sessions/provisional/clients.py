@@ -22,7 +22,7 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.connections.session_handle import Phase, SessionHandle, new_connection_id
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
-from edge.gateway.sessions.clients import Clients
+from edge.gateway.sessions.clients import Clients, end_reason
 from edge.gateway.sessions.provisional.known_sessions import KnownSessions
 from edge.gateway.sessions.provisional.wills import HeldWills
 from edge.gateway.sessions.wills import will_of
@@ -114,6 +114,7 @@ class SpoolingClients:
                 self._known.set_local(handle.client_id, False)
             if handle.phase is Phase.REQUESTED:
                 connection.is_will_triggered = event.will_wanted and connection.will is not None
+                handle.end_reason = end_reason(connection, event)
                 self._clients.release(handle, handle.expiry)
             elif handle.phase is Phase.HELD and event.will_wanted and connection.will is not None:
                 self._held_wills.trigger(handle.client_id, handle.expiry)

@@ -159,7 +159,9 @@ class Members(World):
         self.reads, self.qos_weights = deque(), [1, self.random.choice([0, 0.1, 1])]
         self.sent, self.acknowledged = set(), Counter()
         self.context.partitions, self.context.topic_cache = Counter(), SimpleNamespace(problem=lambda _: None)
-        vars(self.context.config).update(app_removal_delay=3_600, sessions_limit=0, applications_limit=0)
+        vars(self.context.config).update(
+            app_removal_delay=3_600, sessions_limit=0, applications_limit=0, presence=False
+        )
         self.owners = Group(self, TOPICS.session_requests, self._new_owner)
         self._shared = GroupPartition(0, source_of("topic", "g", 0), group=GROUP)
         self.topic = TOPICS.shares if kind == DEVICE else TOPICS.application_share("t")
@@ -275,7 +277,7 @@ class Members(World):
         ranges._offsets = ranges._ranges = reader._offsets = reader._ranges = self
         returns = ReturnScheduler(reader, self.view().groups, lambda: self.now)
         returns._threads = self
-        writer = transactions.Transactions(self.context, None, Releases(backlogs))
+        writer = transactions.Transactions(self.context, None, None, Releases(backlogs))
         writer._plain = SimpleNamespace(write=self._write_subscriptions)
         liveness = SimpleNamespace(take_lost=list, absent=(), watch=len, look_soon=list)
         fences = SimpleNamespace(update=lambda *_: None)

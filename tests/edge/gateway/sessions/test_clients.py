@@ -49,7 +49,7 @@ V5 = ProtocolVersion.V5
 class Harness:
     """A gateway's clients, and the events that they emit."""
 
-    def __init__(self, persistence=True, longest=None, *, is_remote=False):
+    def __init__(self, persistence=True, longest=None, *, is_remote=False, presence=False):
         self.said: list[SessionEvent] = []
         self.resumed: list[tuple[Granted, Callable[[Session | None], None]]] = []
         self.results = []
@@ -60,6 +60,7 @@ class Harness:
         config = SimpleNamespace(
             node="gw1",
             connection="unused",
+            presence=presence,
             client_types=ClientTypes(),
             longest_sessions=longest or ExpiryLimits(),
         )
@@ -392,12 +393,28 @@ async def test_shutdown_triggers_the_wills_and_learns_where_their_events_are() -
     await harness.clients.close(1.0)
     assert triggered(harness) == [True, True, False, False]
     assert len(harness.registry) == 0
-    offsets = asyncio.create_task(harness.clients.wills.last_offsets(60))
+    offsets = asyncio.create_task(harness.clients.awaited_ends.last_offsets(60))
     for offset, done in enumerate(filter(None, harness.results), 7):
         await asyncio.sleep(0)
         assert not offsets.done()
         done(Result(None, 3, offset))
     assert await offsets == {3: 8}
+
+
+@pytest.mark.parametrize("is_remote", [False, True])
+async def test_each_end_has_its_reason_and_a_gateway_with_presence_awaits_it(is_remote):
+    harness = Harness(presence=True, is_remote=is_remote)
+    left, drained, kicked, taken, lost, _ = (harness.connected(client_id=name) for name in "abcdef")
+    harness.connect("waiting")
+    harness.said.clear()
+    left.data_received(write_packet(Disconnect(), V5))
+    harness.clients.send_away(drained)
+    for one, fields in ((kicked, {"reason_code": 0x98}), (taken, {}), (lost, {"is_lost": True})):
+        harness.clients.disconnect_wanted(DisconnectWanted(one.client_id, one.handle.id, **fields))
+    await harness.clients.close(1.0)
+    reasons = "normal use_another_server kicked takenover node_lost server_shutting_down abandoned"
+    assert [event.reason for event in harness.said] == reasons.split()
+    assert sum(map(bool, harness.results)) == (0 if is_remote else 7)
 
 
 async def test_the_owner_gets_the_will_with_the_connect() -> None:

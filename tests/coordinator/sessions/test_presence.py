@@ -1,0 +1,84 @@
+"""The reasons in presence messages, and the turns of postponed ones. test_random_walk.py checks their order."""
+
+from dataclasses import replace
+
+import pytest
+
+from contracts.session_event import (
+    APPLICATION,
+    CLEAR,
+    DEVICE,
+    CommandGiven,
+    ConnectionEnded,
+    ConnectRequested,
+)
+from coordinator.sessions.effects import PublishPresence
+from coordinator.sessions.ownership import Ownership
+from coordinator.sessions.presence import RETRY_MS
+
+FIRST = ConnectRequested("gw1", "boot", "a", False, 60, 5, DEVICE, 0)
+SECOND = replace(FIRST, node="gw2", connection="b")
+END = ConnectionEnded("gw1", "boot", "a", 60, 0, reason="normal")
+DELETE = CommandGiven("k", CLEAR)
+
+
+def presence(effects):
+    return [one for one in effects if isinstance(one, PublishPresence)]
+
+
+@pytest.mark.parametrize(
+    ("events", "reasons"),
+    [
+        ([FIRST, SECOND], ""),
+        ([END], "normal expired"),
+        ([replace(END, reason="")], "unknown expired"),
+        ([replace(END, expiry=0), SECOND], "normal expired new_session"),
+        ([replace(END, at_ms=-60_000), SECOND], "normal expired new_session"),
+        ([SECOND, END], "normal resumed"),
+        ([SECOND, replace(END, boot="")], "node_lost resumed"),
+        ([replace(SECOND, node="gw1", boot="next")], "node_lost resumed"),
+        ([END, replace(SECOND, clean_start=True)], "normal clean_start new_session"),
+        ([END, replace(SECOND, client_type=APPLICATION)], "normal client_type_changed new_session"),
+        ([END, DELETE], "normal deleted"),
+        ([DELETE, replace(END, reason="kicked")], "kicked deleted"),
+    ],
+)
+def test_each_change_has_its_reason_and_the_setting_changes_nothing_else(events, reasons):
+    def effects_of(owner):
+        return [one for event in (FIRST, *events) for one in owner.apply("id", event, 0)] + owner.expire(
+            60_000
+        )
+
+    effects = effects_of(Ownership(has_presence=True))
+    assert [one.change.reason for one in presence(effects)] == ["new_session", *reasons.split()]
+    assert effects_of(Ownership()) == [one for one in effects if one not in presence(effects)]
+
+
+def test_a_client_whose_messages_wait_holds_up_no_other():
+    owner = Ownership(has_presence=True)
+
+    def published(effects, *fitting):
+        settle = owner.presence.settle
+        due = [
+            one.change for one in presence(effects) if settle(one, fits=one.change.client_id in fitting)[0]
+        ]
+        return [f"{one.client_id} {one.state}" for one in due]
+
+    for client_id, event in (("x", FIRST), ("x", END), ("y", FIRST), ("y", END), ("y", SECOND)):
+        assert not published(owner.apply(client_id, event, 0))
+    assert published(owner.apply("z", FIRST, 0), "z") == ["z online"]
+    assert not published(owner.expire(0, most=2), "y")
+    assert owner.next_deadline_ms == RETRY_MS
+    assert not owner.expire(RETRY_MS - 1)
+    assert published(owner.expire(RETRY_MS, most=2), "y") == ["y online", "y offline"]
+    assert published(owner.expire(RETRY_MS), "x", "y") == ["x online", "x offline", "y online"]
+    assert owner.presence.next_deadline_ms is None
+
+
+def test_long_client_ids_of_a_lost_node_are_spread_over_transactions():
+    owner = Ownership(has_presence=True)
+    for number in range(200):
+        owner.apply(f"{number:65535}", replace(FIRST, connection=str(number)), 0)
+    first, second = (presence(owner.lose(("gw1", "boot"), 0)) for _ in range(2))
+    assert second
+    assert [one.change.reason for one in first + second] == ["node_lost"] * 200

@@ -1,0 +1,75 @@
+"""What gateways write to the log of publishes when presence is on."""
+
+import asyncio
+import json
+import time
+
+import pytest
+
+from contracts import publish_record
+from contracts.presence_record import topic_of
+from coordinator.sessions.presence_publications import PresencePublications
+from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
+from edge.mqtt.packets import Subscription
+from kafkaio.clients import new_producer
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from sluicemq.formats.system_topics import PRESENCE
+from tests.coordinator.sessions.test_cluster import join
+from tests.live.peers import eventually
+
+pytestmark = pytest.mark.integration
+
+
+def published(cluster, client_id):
+    topic, key = cluster.topics.publishes, topic_of(client_id).encode()
+    return [
+        publish_record.decode(key, record.value(), record.headers())
+        for partition, end in Offsets(cluster.kafka, committed=False).ends(topic).items()
+        for record in RangeReader(cluster.kafka).records(topic, partition, 0, end)
+        if record.key() == key
+    ]
+
+
+def reasons(cluster, client_id):
+    return [json.loads(one.payload)["reason"] for one in published(cluster, client_id)]
+
+
+async def test_postponed_messages_survive_their_owner_and_a_stopping_gateway_reports_its_clients(
+    start, cluster, monkeypatch
+):
+    crowded, header, prepare = {topic_of("popular")}, PendingRoutes.header, PresencePublications.prepare
+    longest = "\x01" * 65_535
+
+    def limited_header(routes, topic, *others):
+        if topic in crowded:
+            raise RoutesTooLargeError(0)
+        return header(routes, topic, *others)
+
+    monkeypatch.setattr(PendingRoutes, "header", limited_header)
+    monkeypatch.setattr("coordinator.sessions.service._APPLY_SECONDS", 120)
+    inbox = new_producer(cluster.kafka)
+    for topic in (topic_of("popular"), f"$delayed/0/{topic_of('popular')}"):
+        inbox.produce(cluster.topics.inbox, b'{"reason":"from the inbox"}', topic.encode())
+    assert not inbox.flush(60)
+    gateway, address = await start("gw1", presence=True)
+    clients = [await join(address, "backend", 600)]
+    await clients[0].subscribe(Subscription(PRESENCE, 1))
+    clients += [await join(address, name, user_name=name) for name in (longest, "popular", "popular")]
+    with monkeypatch.context() as slow:
+        slow.setattr(PresencePublications, "prepare", lambda *given: time.sleep(1) or prepare(*given))
+        await gateway.stop()
+    await asyncio.gather(*(client.ended for client in clients))
+    assert reasons(cluster, longest) == ["new_session", "server_shutting_down"]
+    assert reasons(cluster, "popular") == []
+
+    _, address = await start("gw2", presence=True)
+    client = await join(address, "popular")
+    crowded.clear()
+    await client.disconnect()
+    await eventually(lambda: "normal" in reasons(cluster, "popular"), "the last message")
+    expected = "new_session takenover new_session server_shutting_down new_session normal"
+    assert reasons(cluster, "popular") == expected.split()
+    # No router has read the subscription, so each message must carry its route (I2).
+    for message in published(cluster, longest) + published(cluster, "popular"):
+        assert message.routes == (publish_record.RouteHit(PRESENCE, "backend", "device"),)
