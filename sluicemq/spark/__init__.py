@@ -19,6 +19,7 @@ from sluicemq.spark import server
 from sluicemq.spark.cluster import Cluster
 from sluicemq.spark.exploring.profiles import profile
 from sluicemq.spark.exploring.schemas import infer_schema
+from sluicemq.spark.presence import online_clients, read_presence, read_presence_stream
 from sluicemq.spark.reading import read, read_stream
 from sluicemq.spark.sessions import session
 from sluicemq.spark.sparkplug.metrics import sparkplug_metrics
@@ -27,9 +28,12 @@ from sluicemq.spark.writing import write, write_stream
 __all__ = [
     "Cluster",
     "infer_schema",
+    "online_clients",
     "profile",
     "read",
     "read_messages",
+    "read_presence",
+    "read_presence_stream",
     "read_stream",
     "session",
     "sparkplug_metrics",

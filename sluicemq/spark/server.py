@@ -45,14 +45,20 @@ def serves(spark: SparkSession) -> bool:
     return is_classic(spark) and why_unavailable() is None
 
 
+def check_readable(kafka: KafkaConnection, topic: str) -> None:
+    """Check that a Kafka topic may be read."""
+    from kafkaio.preflight import check_access
+
+    check_access(kafka, read=[topic])
+
+
 def resolve(
     kafka: KafkaConnection, topics: MessageTopics, positions: Iterable[LogPosition]
 ) -> list[LogPosition]:
     """Positions in the log as offsets, after checking that it may be read."""
-    from kafkaio.preflight import check_access
     from routing.routes.kafka import RouteLog
 
-    check_access(kafka, read=[topics.publishes])
+    check_readable(kafka, topics.publishes)
     log = RouteLog(kafka, topics.publishes)
     return [LogPosition(offsets=tuple(position.resolve(log).items())) for position in positions]
 
