@@ -9,6 +9,8 @@ import math
 from collections.abc import Container
 from dataclasses import dataclass, field
 
+from contracts.presence_record import PresenceChange
+
 NEVER = math.inf
 """The time of what has not happened."""
 AFTERMATH = 10.0
@@ -100,6 +102,8 @@ class Connection:
     closed_at: float = NEVER
     """When its socket closed. The broker has to close an abandoned one."""
     will: Message | None = None
+    user: str | None = None
+    """In a run that checks presence, its user name, which no other connection has."""
 
 
 @dataclass(slots=True)
@@ -126,6 +130,20 @@ class Arrival:
     """An index into the session's connections."""
     retain: bool = False
     dup: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PresenceArrival:
+    """A presence message that the run's one subscriber to them received."""
+
+    change: PresenceChange
+    at: float
+    connection: int
+    """An index into that subscriber's connections."""
+
+    def __str__(self) -> str:
+        change = self.change
+        return f"{change.user}@{change.node} {change.state} ({change.reason}, received at {self.at:.1f} s)"
 
 
 @dataclass
@@ -191,6 +209,8 @@ class History:
     aborted_at: float = NEVER
     """When the run was given up, if that was before the final wait for all messages."""
     backup: Backup | None = None
+    presence: list[PresenceArrival] | None = None
+    """None if the run does not check it."""
 
     def identify(self, topic: str, payload: bytes) -> Message | None:
         """The message or will with exactly this topic and payload."""

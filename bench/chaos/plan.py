@@ -9,6 +9,7 @@ from random import Random
 
 from bench.chaos.history import Node
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.formats.topics import parse_share
 
 V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
@@ -16,8 +17,8 @@ _ROOT = "chaos"
 WILLS = "wills"
 """The first level of every will's topic."""
 _APPLICATION = "app-"
-GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*"}
-"""Identifies APPLICATION clients by their id."""
+GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*", "SLUICEMQ_PRESENCE": "true"}
+"""Identifies APPLICATION clients by their id, and switches presence on."""
 _GROUPS = 4
 """Publishers are divided into groups, so that subscribers receive different messages."""
 RETAINED_FILTER = "state/#"
@@ -54,6 +55,8 @@ class Options:
     """Whether to take a backup between two faults."""
     namespace: str = ""
     """Letters and digits that set its client ids and topics apart from those of earlier runs on the same cluster."""
+    presence: bool = False
+    """Whether to check presence. The cluster must publish it and accept any user name, and have no load balancer."""
 
     def scoped(self, filter: str) -> str:
         """A topic or filter, which may be shared, in the run's namespace."""
@@ -118,9 +121,17 @@ class SubscriberPlan(ClientPlan):
     between_changes: tuple[float, float] = (3.0, 15.0)
 
 
+@dataclass(frozen=True)
+class PresencePlan(SubscriberPlan):
+    """The subscriber to all presence messages."""
+
+
 def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
     """All clients of a run."""
-    return [_in_namespace(options, plan) for plan in _plans(options, nodes)]
+    plans = [_in_namespace(options, plan) for plan in _plans(options, nodes)]
+    if options.presence:
+        plans.append(PresencePlan(f"device-presence{options.namespace}", V5, PRESENCE, 1, online=_LONG))
+    return plans
 
 
 def _in_namespace(options: Options, plan: ClientPlan) -> ClientPlan:

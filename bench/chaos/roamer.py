@@ -175,6 +175,8 @@ class Roamer:
         self.node = node
         self._attempts += 1
         connection = Connection(node, self._timeline.now())
+        if self._context.options.presence:
+            connection.user = f"{self.name}/{self._attempts}"
         if self.plan.has_will:
             wills = self._history.wills[self._will_topic]
             connection.will = Message(self._will_topic, len(wills), 2, connection.opened_at, [node])
@@ -192,7 +194,9 @@ class Roamer:
 
     async def _open(self, connection: Connection) -> Client:
         keep_alive = self._choice.choice((0, 5))  # Only some clients detect a frozen gateway.
-        packet = connect_packet(self.plan, keep_alive, connection.will, self._context.password)
+        packet = connect_packet(
+            self.plan, keep_alive, connection.will, self._context.password, connection.user
+        )
         node, loop = self._history.nodes[self.node], asyncio.get_running_loop()
         client = self._latest = Client(
             packet, self._receive, self._flows if self.plan.is_persistent else None
@@ -241,9 +245,13 @@ class Roamer:
 
 
 def connect_packet(
-    plan: ClientPlan, keep_alive: int = 0, will: Message | None = None, password: bytes | None = None
+    plan: ClientPlan,
+    keep_alive: int = 0,
+    will: Message | None = None,
+    password: bytes | None = None,
+    user: str | None = None,
 ) -> Connect:
-    """A client's CONNECT."""
+    """A client's CONNECT. `user` is its user name if it has no password."""
     properties = Properties(
         session_expiry_interval=_SESSION_EXPIRY if plan.is_persistent else None,
         receive_maximum=None if plan.pause is None else 1,
@@ -253,7 +261,7 @@ def connect_packet(
         plan.version,
         clean_start=not plan.is_persistent,
         keep_alive=keep_alive,
-        user_name=plan.user_name if password else None,
+        user_name=plan.user_name if password else user,
         password=password,
         will=Will(will.topic, will.payload, will.qos) if will else None,
         properties=properties if plan.version is V5 else NO_PROPERTIES,

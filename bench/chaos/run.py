@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bench.chaos.backup import take_backup
 from bench.chaos.commands import sluicemq
@@ -46,7 +46,7 @@ class Chaos:
     """A run in which single components and their Kafka links fail."""
 
     def __init__(self, deployment: Deployment, options: Options, timeline: Timeline) -> None:
-        self.context = RunContext(options, timeline, History(deployment.nodes))
+        self.context = RunContext(replace(options, presence=True), timeline, History(deployment.nodes))
         self._deployment = deployment
         self._timeline = timeline
         self._components = Components(deployment.stack, timeline)

@@ -6,13 +6,16 @@ import asyncio
 from contextlib import suppress
 from functools import partial
 
+import msgspec
+
 from admin.demo.client import Client, ConnectionLostError
 from bench.chaos.context import RunContext
-from bench.chaos.history import NEVER, Change, Message
-from bench.chaos.plan import PublisherPlan, SubscriberPlan
+from bench.chaos.history import NEVER, Change, Message, PresenceArrival
+from bench.chaos.plan import PresencePlan, PublisherPlan, SubscriberPlan
 from bench.chaos.roamer import Roamer
+from contracts.presence_record import PresenceChange, topic_of
 from edge.mqtt.inflight import Delivery
-from edge.mqtt.packets import Subscription
+from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 
 _BURST = 2
@@ -141,3 +144,22 @@ class Subscriber(Roamer):
             client.drop()
             raise ConnectionLostError(f"{self.name} got {reasons} for {filter}.")
         change.acknowledged_at = self._timeline.now()
+
+
+class PresenceSubscriber(Subscriber):
+    """Records the presence messages of all clients."""
+
+    def __init__(self, context: RunContext, plan: PresencePlan) -> None:
+        super().__init__(context, plan)
+        self._arrivals: list[PresenceArrival] = []
+        self._history.presence = self._arrivals
+
+    def _receive(self, packet: Publish) -> None:
+        self._record(f"received {packet.payload!r} id={packet.packet_id} dup={packet.dup:d}")
+        with suppress(msgspec.DecodeError):
+            change = msgspec.json.decode(packet.payload, type=PresenceChange)
+            if (packet.topic, packet.qos) == (topic_of(change.client_id), 1):
+                connection = len(self._session.connections) - 1
+                self._arrivals.append(PresenceArrival(change, self._timeline.now(), connection))
+                return
+        self._timeline.violation(f"{self.name} received an invalid presence message: {packet}")

@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable
 from admin.demo.client import ConnectionLostError
 from admin.errors import AdminError
 from bench.chaos.context import RunContext, StuckError, until
-from bench.chaos.plan import ClientPlan, PublisherPlan, SubscriberPlan, client_plans
+from bench.chaos.plan import ClientPlan, PresencePlan, PublisherPlan, SubscriberPlan, client_plans
 from bench.chaos.roamer import Roamer
-from bench.chaos.traffic import Publisher, Subscriber
+from bench.chaos.traffic import PresenceSubscriber, Publisher, Subscriber
 from bench.chaos.verdict import judge
 from edge.mqtt.errors import LocalProtocolError
 
@@ -20,6 +20,7 @@ _CLIENTS: dict[type[ClientPlan], type[Roamer]] = {
     ClientPlan: Roamer,
     PublisherPlan: Publisher,
     SubscriberPlan: Subscriber,
+    PresencePlan: PresenceSubscriber,
 }
 
 

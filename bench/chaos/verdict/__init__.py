@@ -10,6 +10,7 @@ from bench.chaos.verdict.backup import check_backup
 from bench.chaos.verdict.cases import Guarantee, Row, Verdict
 from bench.chaos.verdict.connections import check_sessions, check_wills
 from bench.chaos.verdict.deliveries import check_acknowledgements, check_deliveries
+from bench.chaos.verdict.presence import check_presence
 from bench.chaos.verdict.retained import check_retained
 from bench.chaos.verdict.shares import check_shares
 
@@ -22,6 +23,7 @@ _CHECKS = (
     check_retained,
     check_wills,
     check_sessions,
+    check_presence,
     check_backup,
 )
 
@@ -29,7 +31,8 @@ _CHECKS = (
 def judge(history: History) -> Verdict:
     """Apply every check. What was not yet due when a run was aborted is left out."""
     is_restored = history.backup is not None and history.backup.restored
-    rows = {one: Row() for one in Guarantee if one is not Guarantee.BACKUP or is_restored}
+    applies = {Guarantee.BACKUP: bool(is_restored), Guarantee.PRESENCE: history.presence is not None}
+    rows = {one: Row() for one in Guarantee if applies.get(one, True)}
     for case, count in Counter(chain.from_iterable(check(history) for check in _CHECKS)).items():
         if case.due_at <= history.aborted_at:
             rows[case.guarantee].add(case, count)

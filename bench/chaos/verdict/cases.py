@@ -20,6 +20,7 @@ class Guarantee(StrEnum):
     RETAINED = "Retained messages"
     WILLS = "Wills"
     SESSIONS = "Sessions"
+    PRESENCE = "Presence"
     BACKUP = "Backup"
 
 

@@ -35,6 +35,7 @@ def test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail(chaos):
     assert rollback["bytes_lost"]
     kinds = {"persistent", "clean", "shared", "changing filters", "delayed"}
     assert kinds <= report["guarantees"]["No loss"]["checked"].keys()
+    assert {"order", "connections", "last messages"} <= report["guarantees"]["Presence"]["checked"].keys()
 
 
 @pytest.mark.long

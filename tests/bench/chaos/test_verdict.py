@@ -1,6 +1,7 @@
 """The verdict finds what is wrong in a history, and excuses only what the guarantees document."""
 
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -22,12 +23,16 @@ from bench.chaos.history import (
     History,
     Message,
     Node,
+    PresenceArrival,
     Session,
 )
 from bench.chaos.report import read_history, write_history
 from bench.chaos.verdict import Guarantee, judge
+from contracts.presence_record import PresenceChange
 
-ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, BACKUP = Guarantee
+ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, PRESENCE, BACKUP = (
+    Guarantee
+)
 GROUP = "$share/g/t"
 
 
@@ -94,7 +99,7 @@ class Client:
 def test_the_rows_are_those_of_the_documented_table(pytestconfig):
     page = (pytestconfig.rootpath / "docs" / "guarantees.md").read_text()
     table = page.partition("| Subject | Guarantee |")[2].partition("\n\n")[0]
-    assert re.findall(r"^\| \[(.+?)]", table, re.MULTILINE) == list(judge(Run().history).rows)
+    assert re.findall(r"^\| \[(.+?)]", table, re.MULTILINE) == list(judge(History({}, presence=[])).rows)
 
 
 def test_a_guarantee_without_a_case_fails_the_run():
@@ -413,6 +418,76 @@ def test_a_session_is_resumed_and_its_old_connection_closed():
     assert run.found() == []
     old.closed_at, new.session_present = NEVER, False
     assert run.found() == [(SESSIONS, None)] * 2
+
+
+class TestPresence:
+    """The connections a, b and c begin at 100, 200 and 300 s, and c stays. `+a` is online, `-a` offline, `!a` ended."""
+
+    def run(self, messages):
+        run, nodes = Run(), {"a": "gw1", "b": "edge1", "c": "gw2"}
+        client = run.client("other", at=100).leave(190).connect(200, "edge1").leave(290).connect(300, "gw2")
+        for connection, user in zip(client.session.connections, nodes, strict=True):
+            connection.user = user
+        states, run.history.presence = {"+": "online", "-": "offline", "!": "ended"}, []
+        for number, (sign, user) in enumerate(messages.split()):
+            change = PresenceChange("c0", states[sign], "", 0, nodes.get(user, "gw1"), user, user, number)
+            run.history.presence.append(PresenceArrival(change, 400, 0))
+        return run
+
+    def wrong(self, run):
+        return {case.kind for case in judge(run.history).rows[PRESENCE].violations}
+
+    @pytest.mark.parametrize(
+        ("messages", "kinds"),
+        [
+            ("+a -a +b -b +c", set()),
+            ("+a -a +b +c -b", {"order", "last messages"}),
+            ("+a +b -b +c", {"order"}),
+            ("+a -b +c", {"order", "connections"}),
+            ("+a -a +c", {"connections"}),
+            ("+b -b +a -a +c", {"connections"}),
+            ("+a -a +b", {"connections", "last messages"}),
+            ("", {"connections", "last messages"}),
+            ("+a -a +b -b +c -c", {"causes", "last messages"}),
+            ("+a -a +x -x +b -b +c", {"causes"}),
+            ("+a -a !a +b -b +c", {"causes"}),
+            ("+a -a -a +b -b +c", {"repeats"}),
+        ],
+    )
+    def test_wrong_messages_are_found(self, messages, kinds):
+        assert self.wrong(self.run(messages)) == kinds
+
+    def test_a_client_that_has_left_must_not_stay_online_even_after_a_failure(self):
+        run = self.run("+a -a +b -b +c")
+        run.history.sessions[0].connections[-1].ended_at = 350
+        run.fail(GATEWAY, "gw2", 350)
+        assert self.wrong(run) == {"last messages"}
+
+    @pytest.mark.parametrize(("field", "kind"), [({"sequence": 3}, "order"), ({"node": "gw1"}, "causes")])
+    def test_wrong_fields_are_found(self, field, kind):
+        run = self.run("+a -a +b -b +c")
+        last = run.history.presence.pop()
+        run.history.presence.append(replace(last, change=replace(last.change, **field)))
+        assert self.wrong(run) == {kind}
+
+    @pytest.mark.parametrize(("connection", "kinds"), [(0, {"repeats"}), (1, set())])
+    def test_only_a_reconnect_excuses_a_repeat(self, connection, kinds):
+        run = self.run("+a -a +b -b +c")
+        run.history.presence += [replace(one, connection=connection) for one in run.history.presence[3:]]
+        assert self.wrong(run) == kinds
+
+    def test_a_lost_node_is_reported_early_and_an_offline_edge_may_report_nothing(self):
+        run = self.run("+a -a +c")
+        run.history.presence[1] = replace(run.history.presence[1], at=150)
+        assert self.wrong(run) == {"causes", "connections"}
+        run.fail(GATEWAY, "gw1", 140)
+        run.fail(EDGE, "edge1", 199)
+        assert self.wrong(run) == set()
+
+    def test_it_is_saved_with_the_history(self, tmp_path):
+        history = self.run("+a -a").history
+        write_history(history, tmp_path / "history.json")
+        assert read_history(tmp_path / "history.json") == history
 
 
 class TestBackup:
