@@ -31,6 +31,7 @@ from bench.benches.offline import measure_offline
 from bench.benches.overload import measure_overload
 from bench.benches.payloads import measure_payloads
 from bench.benches.persistent import measure_persistent
+from bench.benches.presence import measure_presence
 from bench.benches.reconnect import measure_reconnect
 from bench.benches.remote_edge import measure_remote_edge
 from bench.benches.replay import measure_replay
@@ -94,6 +95,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "edge-start": measure_edge_start,
     "filters": measure_filters,
     "authentication": measure_authentication,
+    "presence": measure_presence,
     "authorization": measure_authorization,
     "administration": measure_administration,
     "latency-large": measure_latency_large,
