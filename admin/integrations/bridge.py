@@ -17,7 +17,7 @@ from admin.integrations.echoes import Echoes
 from admin.integrations.endpoint import Endpoint
 from admin.integrations.errors import ConnectionEndedError, IntegrationError, RejectedError
 from admin.integrations.integration import Integration
-from admin.integrations.receiver import Message, Receiver
+from admin.integrations.receiver import WINDOW, Message, Receiver
 from admin.integrations.retries import keep_trying, until_first
 from admin.integrations.sender import Publication, Sender
 from admin.integrations.topic_map import TopicMap
@@ -45,7 +45,7 @@ class BridgeIntegration(Integration):
     def __init__(self, name: str, settings: Bridge, broker: Broker) -> None:
         self._settings, self._remote = settings, Endpoint(settings)
         self._outbound, self._inbound = TopicMap(settings.topics, "out"), TopicMap(settings.topics, "in")
-        stats = IntegrationStats(name, "bridge", ", ".join(map(str, settings.url)))
+        stats = IntegrationStats(name, "bridge", str(self._remote))
         super().__init__(
             stats, broker, _subscriptions(self._outbound, is_v5=True), settings.dead_letter_topic
         )
@@ -65,10 +65,10 @@ class BridgeIntegration(Integration):
         packet = self._packet()
         if not is_own:
             packet = Connect(f"sluicemq{secrets.token_hex(6)}", packet.version)
-        with closing(await self._connect(packet, lambda *_: None)) as connection:
-            if not is_own:
-                await connection.require(_subscriptions(self._inbound, self._is_v5))
-        return connection.name
+        for _ in self._remote.each_address():
+            with closing(await self._connect(packet, lambda *_: None)) as connection:
+                await connection.require([] if is_own else _subscriptions(self._inbound, self._is_v5))
+        return str(self._remote)
 
     @override
     def _clear(self) -> None:
@@ -116,7 +116,8 @@ class BridgeIntegration(Integration):
     async def _exchange(self, connected: Callable[[], None]) -> None:
         await self._receiver.is_empty.wait()  # otherwise a flapping link would pile up repeats
         packet, self._echoes = self._packet(), None
-        self._receiver = Receiver(self._accept_remote, self.stats, is_local=False)
+        window = packet.properties.receive_maximum or WINDOW
+        self._receiver = Receiver(self._accept_remote, self.stats, is_local=False, window=window)
         with closing(await self._connect(packet, self._receiver.receive)) as connection:
             if self._inbound.filters and not (self._is_v5 or connection.is_bridge):
                 self._echoes = Echoes()

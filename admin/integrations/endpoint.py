@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from admin.integrations.connection import Connection
@@ -53,6 +53,18 @@ class Endpoint:
         self._urls = deque(settings.url)
         self._password = settings.password.read().encode() if settings.password else None
         self._tls = tls_context(settings) if any(url.is_tls for url in settings.url) else None
+
+    def __str__(self) -> str:
+        return ", ".join(map(str, self._settings.url))
+
+    def each_address(self) -> Iterator[None]:
+        """Make each address the only one for one pass of a loop."""
+        try:
+            for url in self._settings.url:
+                self._urls = deque([url])
+                yield
+        finally:
+            self._urls = deque(self._settings.url)
 
     async def connect(
         self, packet: Connect, on_publish: Callable[[Connection, Publish], None] = lambda *_: None

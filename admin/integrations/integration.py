@@ -84,12 +84,12 @@ class Integration(ABC):
 
     async def check_broker(self) -> str:
         """Try the login and the filters without touching the session; raises `IntegrationError`."""
-        with closing(await self._connect_claimant()) as connection:
-            await self._claim(connection)
-            await connection.require(
-                [Subscription(one.filter, retain_handling=2) for one in self._subscriptions]
-            )
-        return f"SluiceMQ at {connection.name}"
+        filters = [Subscription(one.filter, retain_handling=2) for one in self._subscriptions]
+        for _ in self._gateways.each_address():
+            with closing(await self._connect_claimant()) as connection:
+                await self._claim(connection)
+                await connection.require(filters)
+        return f"SluiceMQ at {self._gateways}"
 
     async def run(self) -> NoReturn:
         """Run until cancelled."""
@@ -108,9 +108,9 @@ class Integration(ABC):
             await until_first(claimant.wait(), self._serve(connected))
 
     async def _serve(self, connected: Callable[[], None]) -> NoReturn:
-        while True:  # a full receiver asks for a new connection
+        while True:  # the receiver closes the connection to change its window
             window = self.session.receiver.next_window
-            session = self.session = Session(self._accept, self.stats, self._dead_letter_topic)
+            session = self.session = Session(self._accept, self.stats, self._dead_letter_topic, window)
             properties = _DECLARATION.changed(session_expiry_interval=NEVER, receive_maximum=window)
             packet = Connect(self.client_id, ProtocolVersion.V5, clean_start=False, properties=properties)
             try:

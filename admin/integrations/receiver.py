@@ -45,17 +45,24 @@ class Receiver:
     """For one connection.
 
     MQTT limits only the number of unacknowledged messages. If they exceed `MAX_HELD_BYTES`, all further ones are left
-    with the broker, which sends them again on the next connection.
+    with the broker, which sends them again on the next connection, with a smaller window. Once messages are small again,
+    the window is restored in the same way.
     """
 
     def __init__(
-        self, forward: Callable[[Message], None], stats: IntegrationStats, *, is_local: bool
+        self,
+        forward: Callable[[Message], None],
+        stats: IntegrationStats,
+        *,
+        is_local: bool,
+        window: int = WINDOW,
     ) -> None:
         self._forward, self._stats, self._is_local = forward, stats, is_local
         self._connection: Connection
         self._held: deque[Message] = deque()
         self._count = self._held_bytes = self._qos_0_bytes = 0
-        self._is_full = False
+        self._is_ending = False
+        self._is_narrow, self._small_in_a_row = window < WINDOW, 0
         self._position: str | None = None
         self._emptied_at = 0.0
         self.next_window = WINDOW
@@ -87,21 +94,14 @@ class Receiver:
         """Forward a message if there is room for it."""
         self._connection = connection
         message = self._message(packet)
-        if not packet.qos:
-            if self._qos_0_bytes >= MAX_HELD_BYTES / 2:
-                self._stats.dropped += 1
+        if packet.qos:
+            if not self._hold(message):
                 return
+        elif self._qos_0_bytes < MAX_HELD_BYTES / 2:
             self._qos_0_bytes += message.size
-        elif self._is_full:
-            return
-        elif self._held_bytes >= MAX_HELD_BYTES:
-            self._is_full, self.next_window = True, min(WINDOW, 1 + len(self._held) // 2)
-            return
         else:
-            if not self._held:
-                self._position = message.position
-            self._held.append(message)
-            self._held_bytes += message.size
+            self._stats.dropped += 1
+            return
         self._count += 1
         self.is_empty.clear()
         self._forward(message)
@@ -123,8 +123,23 @@ class Receiver:
             self._emptied_at = time.monotonic()
         if not self._qos_0_bytes:
             self.is_empty.set()
-        if self._is_full:
+        if self._is_ending:
             connection.close()
+
+    def _hold(self, message: Message) -> bool:
+        if self._is_ending:
+            return False
+        if self._held_bytes >= MAX_HELD_BYTES:
+            self._is_ending, self.next_window = True, min(WINDOW, 1 + len(self._held) // 2)
+            return False
+        if not self._held:
+            self._position = message.position
+        self._held.append(message)
+        self._held_bytes += message.size
+        if self._is_narrow:
+            self._small_in_a_row = self._small_in_a_row + 1 if message.size < MAX_HELD_BYTES / WINDOW else 0
+            self._is_ending = self._small_in_a_row == WINDOW
+        return True
 
     def _message(self, packet: Publish) -> Message:
         properties, position, expires_at = packet.properties, None, None

@@ -9,7 +9,7 @@ import msgspec
 from admin.integrations.connection import Connection
 from admin.integrations.documents import document_of
 from admin.integrations.errors import IntegrationError
-from admin.integrations.receiver import Message, Receiver
+from admin.integrations.receiver import WINDOW, Message, Receiver
 from admin.integrations.sender import EXPIRED, Publication, Sender
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
@@ -25,11 +25,15 @@ class Session:
     """What is unfinished when its connection ends is forgotten: its broker sends it again."""
 
     def __init__(
-        self, forward: Callable[[Message], None], stats: IntegrationStats, dead_letter_topic: str
+        self,
+        forward: Callable[[Message], None],
+        stats: IntegrationStats,
+        dead_letter_topic: str,
+        window: int = WINDOW,
     ) -> None:
         self._stats, self._dead_letter_topic = stats, dead_letter_topic
         self._connection: Connection
-        self.receiver = Receiver(forward, stats, is_local=True)
+        self.receiver = Receiver(forward, stats, is_local=True, window=window)
         self.sender = Sender()
 
     def receive(self, connection: Connection, packet: Publish) -> None:

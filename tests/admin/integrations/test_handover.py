@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from admin.integrations.connection import Connection
-from admin.integrations.receiver import Receiver
+from admin.integrations.receiver import WINDOW, Message, Receiver
 from admin.integrations.sender import Publication, Sender
 from edge.mqtt.framing import Framer
 from edge.mqtt.packets import ConnAck, Connect, PubAck, Publish
@@ -123,3 +123,19 @@ async def test_qos_0_beyond_its_budget_is_counted_and_displaces_nothing():
     held[0].finish()
     source.send(Publish("a"))
     assert ([one.packet.qos for one in held], stats.dropped) == ([0] * 8 + [1, 0], 12)
+
+
+async def test_the_window_follows_the_size_of_the_messages():
+    held, stats = [], IntegrationStats("b", "bridge", "")
+    source = Socket((wide := Receiver(held.append, stats, is_local=True)).receive)
+    for number in range(1, 30):
+        source.send(Publish("a", bytes(1 << 20), 1, packet_id=number))
+    assert (len(held), wide.next_window) == (16, 9)
+    source = Socket((narrow := Receiver(Message.finish, stats, is_local=True, window=9)).receive)
+    for _ in range(WINDOW + 5):
+        source.send(Publish("a", qos=1, packet_id=1))
+    assert (source.connection.ended.result(), len(source.unread), narrow.next_window) == (
+        None,
+        WINDOW,
+        WINDOW,
+    )

@@ -1,0 +1,17 @@
+"""The stack is shared, and other tests expect its status to have no problem."""
+
+import pytest
+
+from contracts.state_record import IntegrationState, integration_key
+from kafkaio.clients import new_producer
+from kafkaio.settings_log import SettingsLog
+
+
+@pytest.fixture(autouse=True)
+def _forgetting_integrations(stack):
+    yield
+    producer = new_producer(stack.kafka)
+    for one in SettingsLog(stack.kafka, stack.topics).read().reports():
+        if isinstance(one, IntegrationState):
+            producer.produce(stack.topics.states, None, integration_key(one.name, one.worker))
+    producer.flush()
