@@ -45,8 +45,8 @@ class Receiver:
     """For one connection.
 
     MQTT limits only the number of unacknowledged messages. If they exceed `MAX_HELD_BYTES`, all further ones are left
-    with the broker, which sends them again on the next connection, with a smaller window. Once messages are small again,
-    the window is restored in the same way.
+    with the broker, which sends them again on the next connection, with a smaller window. Once messages are small
+    again, the window is restored in the same way.
     """
 
     def __init__(
