@@ -36,4 +36,6 @@ def also_scraping(units):
     try:
         yield
     finally:
+        # After a restart, the last samples would count for five minutes, and fire alerts in the next scenario.
+        SERVICES.sh("systemctl stop prometheus; rm -rf /var/lib/prometheus/metrics2/*")
         follow("Prometheus", SERVICES)
