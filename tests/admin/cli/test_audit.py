@@ -21,6 +21,7 @@ WITHOUT_A_CLUSTER_CHANGE = {
     "coordinator",
     "admin",
     "submit",
+    "integrate",
     "hooks",
     "config",
 }
