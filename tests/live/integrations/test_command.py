@@ -38,7 +38,7 @@ def test_the_check_tries_every_address(stack, tmp_path):
 @pytest.mark.long
 async def test_the_kafka_job_runs_as_a_child_and_ends_with_the_worker(stack, tmp_path, unique):
     name = unique("commands")
-    create_topics(stack.kafka, [KafkaTopic(name, 1, {})])
+    create_topics(stack.kafka, [KafkaTopic(name, 1)], replication=1)
     with HttpEndpoint() as endpoint, Supervisor(tmp_path) as supervisor:
         text = f"""broker.url = "{url(stack.mqtt[0])}"
             from_kafka.{name} = {{ topic = "{name}", mqtt_topic = "{name}/{{key}}" }}

@@ -158,7 +158,8 @@ async def test_nothing_is_lost_or_reordered(stack, connect, unique, tmp_path):
             await outbound.check(name, posted(name))
         for name, numbers in inbound.items():
             await outbound.check(f"the bridge to {name}", received(theirs[name], outbound))
-            await numbers.check(f"the bridge from {name}", received([ours], numbers))
+            # NATS resends an unacknowledged message only after its ack_wait, behind newer ones, to any client.
+            await numbers.check(f"the bridge from {name}", received([ours], numbers), name != "nats")
     for endpoint in endpoints.values():
         pairs = {(one["id"], one["payload"]) for one in endpoint.documents() + endpoint.documents(503)}
         assert len(pairs) == len(dict(pairs)) == outbound.count
