@@ -27,6 +27,7 @@ _WARM_UP_PASSES = 4  # until Kafka and the router have compiled their code
 _GOAL = 0.85
 _TIMEOUT = 120.0
 _BACK_END = "backend"
+_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": _BACK_END}
 
 
 def measure_presence(environment: Environment) -> Result:
@@ -36,9 +37,10 @@ def measure_presence(environment: Environment) -> Result:
     environment.stop_stack()
     on: list[Measured] = []
     off: list[Measured] = []
-    with embedded_stack(
-        StackOptions(environment.folder / "presence", gateways=0, partitions=PARTITIONS)
-    ) as stack:
+    options = StackOptions(
+        environment.folder / "presence", gateways=0, partitions=PARTITIONS, gateway_settings=_SETTINGS
+    )
+    with embedded_stack(options) as stack:
         stack.wait_ready("sink")
         environment.notify("warming up")
         with _gateway(stack, clients, has_presence=True) as load:
@@ -78,7 +80,7 @@ def measure_presence(environment: Environment) -> Result:
 @contextmanager
 def _gateway(stack: Stack, clients: int, *, has_presence: bool) -> Iterator[VisitsLoad]:
     """Run the stack's only gateway, and yield the load for it once it serves every partition."""
-    settings = {"SLUICEMQ_PRESENCE": str(has_presence).lower(), "SLUICEMQ_APPLICATION_CLIENTS": _BACK_END}
+    settings = _SETTINGS | {"SLUICEMQ_PRESENCE": str(has_presence).lower()}
     with extra_gateways(stack, ["gw1"], settings=settings) as gateways:
         [(address, pid)] = gateways.items()
         watch = {"gateway": pid} | {name: stack.supervisor.pid(name) for name in ("kafka", "router")}
