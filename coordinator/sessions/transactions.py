@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import time
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -74,11 +73,8 @@ class Transactions:
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
 
-    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> float:
+    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> None:
         """Write the effects that were decided at `decided_at` (by `time.monotonic`).
-
-        Returns:
-            The seconds for which presence delayed the transaction.
 
         Raises:
             KafkaException, KafkaNotReadyError, StoreUnavailableError: The outcome is unknown; reload the partitions.
@@ -94,9 +90,7 @@ class Transactions:
         returns = self._releases.returns(effects)
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
-        began_at = time.monotonic()
         presence = self._presence.prepare(decided) if PublishPresence in map(type, effects) else None
-        delay = time.monotonic() - began_at
 
         def write(transaction: Transaction) -> None:
             for returned in returns:
@@ -117,7 +111,6 @@ class Transactions:
         for topic, key, value in responses:
             if topic.name in unavailable:
                 self._defer(topic.name, key, value)
-        return delay
 
     def close(self) -> None:
         """Disconnect, dropping deferred responses."""
