@@ -18,13 +18,15 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster, unique, tmp_path):
     prefix = unique("chaos")
     connection = secured_cluster.restricted(prefix)
+    settings = GATEWAY_SETTINGS | {"SLUICEMQ_PRESENCE": "false"}  # this run does not check it
     options = StackOptions(
-        tmp_path, kafka=connection, topic_prefix=prefix, batch_seconds=20, gateway_settings=GATEWAY_SETTINGS
+        tmp_path, kafka=connection, topic_prefix=prefix, batch_seconds=20, gateway_settings=settings
     )
     with embedded_stack(options) as stack, closing(Timeline(tmp_path / "timeline.log", print)) as timeline:
         outcome = await BrokerFailures(
             Deployment(stack), Options(publishers=4), timeline, secured_cluster, [(1, STOP, 25)], warm_up=3
         ).run()
     assert outcome.holds, closing_line(outcome)
-    assert all(session.arrivals for session in outcome.history.sessions if session.changes)
+    unserved = [session for session in outcome.history.sessions if session.changes and not session.arrivals]
+    assert not unserved, str(unserved)
     assert [log.name for log in tmp_path.glob("logs/*") if secured_cluster.password in log.read_text()] == []

@@ -129,7 +129,10 @@ def test_invalid_rows_are_diverted_and_counted(spark, broker, cluster, unique, t
     rows = stream.selectExpr("'out/' || nullif(n, '2') AS topic", "n AS payload")
     query = mqtt.write_stream(rows, divert=rejected.name, checkpoint=tmp_path, trigger=NOW, **cluster)
     query.awaitTermination()
-    assert query.recentProgress[0]["observedMetrics"]["mqtt"]["diverted"] == 1
+    observed = query.recentProgress[0]["observedMetrics"]["mqtt"]
+    assert (
+        observed["values"][0] if "values" in observed else observed["diverted"]
+    ) == 1  # Connect has a list
 
     batch = spark.range(2).selectExpr("'out/4' AS topic", "repeat('4', int(1 + id * 2e6)) AS payload", "id")
     mqtt.write(batch, divert=rejected.name, order_by="id", **cluster)
