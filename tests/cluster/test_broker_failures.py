@@ -18,9 +18,8 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster, unique, tmp_path):
     prefix = unique("chaos")
     connection = secured_cluster.restricted(prefix)
-    settings = GATEWAY_SETTINGS | {"SLUICEMQ_PRESENCE": "false"}  # this run does not check it
     options = StackOptions(
-        tmp_path, kafka=connection, topic_prefix=prefix, batch_seconds=20, gateway_settings=settings
+        tmp_path, kafka=connection, topic_prefix=prefix, batch_seconds=20, gateway_settings=GATEWAY_SETTINGS
     )
     with embedded_stack(options) as stack, closing(Timeline(tmp_path / "timeline.log", print)) as timeline:
         outcome = await BrokerFailures(
@@ -28,5 +27,6 @@ async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster
         ).run()
     assert outcome.holds, closing_line(outcome)
     unserved = [session for session in outcome.history.sessions if session.changes and not session.arrivals]
-    assert not unserved, str(unserved)
+    assert len(unserved) == 1  # the subscriber to presence, whose messages have their own list
+    assert outcome.history.presence
     assert [log.name for log in tmp_path.glob("logs/*") if secured_cluster.password in log.read_text()] == []
