@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Self
 
 from pydantic import Field, ValidationError, model_validator
-from pydantic_core import ErrorDetails
 
 from configuration.errors import ConfigurationError
 from configuration.integrations.bridge import Bridge, Broker
@@ -70,12 +69,12 @@ def read_integrations(file: Path) -> Integrations:
     except tomllib.TOMLDecodeError as error:
         raise ConfigurationError(f"{file} is not TOML: {error}.") from None
     except ValidationError as error:
-        # A misspelled key is also a missing one, and its spelling says more.
-        first = min(error.errors(), key=lambda one: one["type"] != "extra_forbidden")
-        raise ConfigurationError(printable(f"{file}: {_describe(first)}.")) from None
+        raise ConfigurationError(printable(f"{file}: {_describe(error)}.")) from None
 
 
-def _describe(error: ErrorDetails) -> str:
+def _describe(errors: ValidationError) -> str:
+    # A misspelled key is also a missing one, and its spelling says more.
+    error = min(errors.errors(), key=lambda one: one["type"] != "extra_forbidden")
     place = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in error["loc"])
     problem = error["msg"].removeprefix("Value error, ").replace("Input should", "it should")
     return ": ".join(filter(None, (place[1:], _PROBLEMS.get(error["type"], problem))))
