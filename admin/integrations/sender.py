@@ -10,6 +10,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import cast
 
 from admin.integrations.connection import Connection, reason_text
@@ -73,8 +74,8 @@ class Sender:
         self._connection, self._on_sent, self.answers = connection, on_sent, 0
         self._waiting.extendleft(reversed(self._in_flight))
         self._in_flight.clear()
-        connection.on_writable = lambda: self._fill(connection)
-        connection.on_completed = lambda event: self._completed(connection, event)
+        connection.on_writable = partial(self._fill, connection)
+        connection.on_completed = partial(self._completed, connection)
         connection.flush_soon()
 
     def explain(self, error: ConnectionEndedError) -> IntegrationError:

@@ -121,11 +121,13 @@ class OutgoingMessage:
         properties = self.properties
         if properties is NO_PROPERTIES and not subscription_ids and remaining is None and not alias:
             return b"\0"
-        expiry = properties.message_expiry_interval if self.expires_at is None else remaining
-        mine = properties.changed(
-            topic_alias=alias or None,  # never the publisher's [MQTT-3.3.2-7], never 0 [MQTT-3.3.2-8]
-            subscription_identifiers=subscription_ids,  # [MQTT-3.3.4-3]
-            message_expiry_interval=expiry,
-        )
-        fields = encode_property_fields(mine, PacketType.PUBLISH)
+        has_own = properties.topic_alias or properties.subscription_identifiers
+        if has_own or alias or subscription_ids or self.expires_at is not None:
+            expiry = properties.message_expiry_interval if self.expires_at is None else remaining
+            properties = properties.changed(
+                topic_alias=alias or None,  # never the publisher's [MQTT-3.3.2-7], never 0 [MQTT-3.3.2-8]
+                subscription_identifiers=subscription_ids,  # [MQTT-3.3.4-3]
+                message_expiry_interval=expiry,
+            )
+        fields = encode_property_fields(properties, PacketType.PUBLISH)
         return encode_variable(len(fields)) + fields

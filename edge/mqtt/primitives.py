@@ -59,19 +59,25 @@ class PacketCursor:
 
     def variable(self) -> int:
         """A Variable Byte Integer, in the fewest bytes possible [MQTT-1.5.5-1]."""
-        value = 0
-        for shift in (0, 7, 14, 21):
+        if (value := self.byte()) < 0x80:
+            return value
+        value &= 0x7F
+        for shift in (7, 14, 21):
             byte = self.byte()
             value |= (byte & 0x7F) << shift
             if byte < 0x80:
-                if byte == 0 and shift:
+                if byte == 0:
                     raise malformed("a variable byte integer is not minimally encoded")
                 return value
         raise malformed("a variable byte integer is longer than four bytes")
 
     def binary(self) -> bytes:
         """Binary Data: a length of two bytes, then that many bytes."""
-        return self.take(self.two_byte())
+        data, start = self.data, self.at + 2
+        if start > self.end or (stop := start + (data[start - 2] << 8 | data[start - 1])) > self.end:
+            raise malformed("the packet ends in the middle of a field")
+        self.at = stop
+        return data[start:stop]
 
     def string(self) -> str:
         """A UTF-8 Encoded String."""
@@ -79,7 +85,7 @@ class PacketCursor:
 
     def string_pair(self) -> tuple[str, str]:
         """A UTF-8 String Pair."""
-        return self.string(), self.string()
+        return decode_string(self.binary()), decode_string(self.binary())
 
     def finish(self) -> None:
         """Check that nothing is left."""

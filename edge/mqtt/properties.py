@@ -90,9 +90,10 @@ class Properties:
 
     def changed(self, **values: Any) -> "Properties":
         """A copy with other values. Unlike ``dataclasses.replace``, it spends no time on absent properties."""
-        present = {
-            name: one for name, one in (self.__dict__ | values).items() if one is not None and one != ()
-        }
+        present = self.__dict__ | values
+        for name, value in values.items():
+            if value is None or value == ():
+                del present[name]
         return _with_only(present) if present else NO_PROPERTIES
 
     def __repr__(self) -> str:
@@ -253,8 +254,8 @@ def encode_property_fields(properties: Properties, place: int) -> bytes:
     """Encode properties without the length prefix."""
     parts: list[bytes] = []
     values = properties.__dict__
-    for row in sorted(map(_ROWS_BY_NAME.__getitem__, values)):
-        value = values[row.name]
+    for name in sorted(values, key=_ROWS_BY_NAME.__getitem__) if len(values) > 1 else values:
+        row, value = _ROWS_BY_NAME[name], values[name]
         if value is None or (value == () and row.repeatable):
             continue
         if place not in row.places:
@@ -262,5 +263,5 @@ def encode_property_fields(properties: Properties, place: int) -> bytes:
         for single in value if row.repeatable else (value,):
             if row.is_valid is not None and not row.is_valid(single):
                 raise LocalProtocolError(f"property {row.name} must not be {single!r}")
-            parts += (bytes((row.identifier,)), row.codec.write(single))
+            parts += (row.identifier.to_bytes(), row.codec.write(single))
     return b"".join(parts)
