@@ -16,6 +16,7 @@ from confluent_kafka.admin import OffsetSpec, TopicMetadata  # type: ignore[attr
 
 from kafkaio.clients import new_admin
 from sluicemq.kafka.connection import KafkaConnection
+from telemetry.addresses import address_text
 
 Partition = tuple[str, int]
 """A Kafka topic and a partition number."""
@@ -82,4 +83,4 @@ class QueryClient:
 
 
 def _address(broker: Any) -> str:
-    return f"[{broker.host}]:{broker.port}" if ":" in broker.host else f"{broker.host}:{broker.port}"
+    return address_text(broker.host, broker.port)

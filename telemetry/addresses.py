@@ -18,7 +18,11 @@ def parse_listen(text: str) -> Address:
     return host.removeprefix("[").removesuffix("]"), int(port)
 
 
+def address_text(host: str, port: int) -> str:
+    """The reverse of `parse_listen`."""
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
 def http_url(address: Address) -> str:
     """The base URL of an address."""
-    host, port = address
-    return f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
+    return f"http://{address_text(*address)}"

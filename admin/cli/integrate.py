@@ -22,7 +22,7 @@ from configuration.integrations.file import Integrations, read_integrations
 from configuration.startup import configured_text
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.kafka.connection import CONFIG_VARIABLE
-from telemetry.addresses import Address
+from telemetry.addresses import Address, address_text
 from telemetry.logs import configure_logs
 
 
@@ -114,7 +114,7 @@ def _with_gateways(tables: Integrations, urls: list[str] | None) -> Integrations
 
 def _next_port(address: Address) -> str:
     host, port = address
-    return f"{f'[{host}]' if ':' in host else host}:{port and port + 1}"
+    return address_text(host, port and port + 1)
 
 
 def _show(outcomes: list[Outcome]) -> None:

@@ -54,7 +54,7 @@ class BridgeIntegration(Integration):
         self._clear()
 
     @override
-    def backlog(self, end_offset: Callable[[], int]) -> int | None:
+    def backlog(self, end_offset: int | None) -> int | None:
         outbound = super().backlog(end_offset)
         return None if outbound is None else outbound + self._receiver.held
 

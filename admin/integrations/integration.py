@@ -57,7 +57,7 @@ class Integration(ABC):
         # The same for all attempts, so that a takeover frees the claim that was left on a lost gateway.
         self._claimant = f"{self.client_id}-{secrets.token_hex(4)}"
         self.session = Session(self._accept, stats, self._dead_letter_topic)
-        self._is_active = False
+        self.is_active = False
 
     @abstractmethod
     def _clear(self) -> None:
@@ -75,12 +75,13 @@ class Integration(ABC):
     async def check_target(self) -> str:
         """Connect to the other system without sending a message, and name it; raises `IntegrationError`."""
 
-    def backlog(self, end_offset: Callable[[], int]) -> int | None:
+    def backlog(self, end_offset: int | None) -> int | None:
         """An upper bound of the waiting messages, given the end of the session's Kafka topic. Any thread may ask."""
-        if not self._is_active:
+        if not self.is_active:
             return None
-        offset = self.session.receiver.offset
-        return 0 if offset is None else max(0, end_offset() - offset)
+        if (offset := self.session.receiver.offset) is None:
+            return 0
+        return None if end_offset is None else max(0, end_offset - offset)
 
     async def check_broker(self) -> str:
         """Try the login and the filters without touching the session; raises `IntegrationError`."""
@@ -117,11 +118,11 @@ class Integration(ABC):
                 with closing(await self._gateways.connect(packet, session.receive)) as connection:
                     session.attach(connection)
                     await connection.require(self._subscriptions)
-                    self._is_active = True
+                    self.is_active = True
                     connected()
                     await until_first(connection.wait(), self._forward())
             finally:
-                self._is_active = False
+                self.is_active = False
                 self._clear()
 
     async def _connect_claimant(self) -> Connection:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
 from admin.errors import UsageError
-from admin.stack.integrations import KAFKA_JOB, STARTED
+from admin.stack.integrations import KAFKA_JOB, STARTED, kafka_job_part
 from admin.stack.spark_submit import require_spark
-from admin.stack.supervisor import Part, Supervisor
+from admin.stack.supervisor import Supervisor
 
 
 @contextmanager
@@ -19,8 +18,7 @@ def running_kafka_job(
 ) -> Iterator[Callable[[], bool]]:
     """Run it with those flags that have a value. Yields a function that says whether it has started or failed."""
     require_spark()
-    command = [sys.executable, "-m", "admin", "submit", "integrations", f"--checkpoint={checkpoint}"]
-    command += [f"--{flag}={value}" for flag, value in options.items() if value is not None]
+    flags = [f"--{flag}={value}" for flag, value in options.items() if value is not None]
     logs = checkpoint / ".logs"  # no integration can have this name
     try:
         supervisor = Supervisor(logs, on_event=on_event)
@@ -30,5 +28,5 @@ def running_kafka_job(
         ) from None
     with supervisor:
         on_event(f"Starting the Spark job for Kafka topics; its log is in {logs}")
-        supervisor.start(Part(KAFKA_JOB, command, (STARTED,)))
+        supervisor.start(kafka_job_part(checkpoint, flags))
         yield lambda: supervisor.has_reached(KAFKA_JOB, STARTED) or supervisor.restarts(KAFKA_JOB) > 0

@@ -60,11 +60,18 @@ def reporting(
     offsets, producer = Offsets(kafka, timeout=_KAFKA_SECONDS), new_best_effort_producer(kafka)
 
     def records() -> Iterator[tuple[bytes, bytes]]:
-        for one in integrations:
-            try:
-                one.stats.backlog = one.backlog(partial(offsets.end, topics.application(one.client_id)))
-            except KafkaException:
-                one.stats.backlog = None
+        queues = {one: (topics.application(one.client_id), 0) for one in integrations}
+        waiting = [
+            queue
+            for one, queue in queues.items()
+            if one.is_active and one.session.receiver.offset is not None
+        ]
+        try:
+            ends = offsets.ends_of(waiting) if waiting else {}
+        except KafkaException:
+            ends = {}
+        for one, queue in queues.items():
+            one.stats.backlog = one.backlog(ends.get(queue))
             yield state_record.encode(one.stats.record(worker, INTERVAL_SECONDS))
 
     reporter = StateReporter("the integrations", topics.states, lambda: producer, records)

@@ -12,6 +12,7 @@ from admin.errors import UsageError
 from admin.stack.child_call import call_in_child
 from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
+from telemetry.addresses import address_text
 
 STARTED = "LISTENING"
 """Printed, followed by JSON, when the server accepts connections."""
@@ -36,7 +37,7 @@ class Administration:
 
     @property
     def _address(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+        return address_text(self.host, self.port)
 
     def part(self, kafka: str, urls: Mapping[str, str | None]) -> Part:
         """Describe the server's process.

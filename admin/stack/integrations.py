@@ -6,6 +6,7 @@ import os
 import shutil
 import sys
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from admin.clients.writing import Writer
@@ -63,10 +64,25 @@ class StackIntegrations:
     def _kafka_job(self, data: DataFolder, shared: list[str]) -> Part:
         scratch = data.integrations / "scratch"
         shutil.rmtree(scratch, ignore_errors=True)  # Spark never cleans up after a killed run.
-        command = [sys.executable, "-m", "admin", "submit", "integrations", "--file", str(self._file)]
-        command += ["--checkpoint", str(data.integrations / "checkpoint"), *shared]
-        command += ["--conf", f"spark.local.dir={scratch}"]
-        return Part(KAFKA_JOB, command, (STARTED,), submit_environment(), stop_timeout=20.0)
+        flags = ["--file", str(self._file), *shared, "--conf", f"spark.local.dir={scratch}"]
+        return replace(
+            kafka_job_part(data.integrations / "checkpoint", flags), environment=submit_environment()
+        )
+
+
+def kafka_job_part(checkpoint: Path, flags: Sequence[str]) -> Part:
+    """Describe the Spark job's process."""
+    command = [
+        sys.executable,
+        "-m",
+        "admin",
+        "submit",
+        "integrations",
+        "--checkpoint",
+        str(checkpoint),
+        *flags,
+    ]
+    return Part(KAFKA_JOB, command, (STARTED,), stop_timeout=20.0)
 
 
 def _check_references(value: object) -> None:

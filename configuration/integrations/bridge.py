@@ -10,6 +10,7 @@ from pydantic import BeforeValidator, Field, model_validator
 
 from configuration.integrations.values import ONE_OR_MORE, Pattern, Secret, Table, Tls, Topic, parsed_by
 from sluicemq.formats.topics import validate_topic
+from telemetry.addresses import address_text
 
 _PORTS = {"mqtt": 1883, "mqtts": 8883}
 
@@ -37,8 +38,7 @@ class BrokerUrl:
         raise ValueError("write mqtt://HOST[:PORT], or mqtts://HOST[:PORT] for TLS")
 
     def __str__(self) -> str:
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return f"{'mqtts' if self.is_tls else 'mqtt'}://{host}:{self.port}"
+        return f"{'mqtts' if self.is_tls else 'mqtt'}://{address_text(self.host, self.port)}"
 
 
 def _prefix(text: str) -> str:

@@ -139,7 +139,7 @@ def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> Non
             {"spark": CachedCheck(lambda: check_spark(spark))},
         )
         stack.enter_context(serving(registry, settings.telemetry.listen, checks, live))
-        _run(spark, integrations, worker, stopping)
+        _run(spark, integrations, stopping)
         for one in stats:  # after a crash they become unresponsive instead
             one.role = STOPPED
 
@@ -153,9 +153,7 @@ def _slot_settings(slots: int) -> SparkSettings:
     return {"spark.cores.max": slots + -slots % per_executor}
 
 
-def _run(
-    spark: SparkSession, integrations: Sequence[Integration], worker: str, stopping: threading.Event
-) -> None:
+def _run(spark: SparkSession, integrations: Sequence[Integration], stopping: threading.Event) -> None:
     threads = [threading.Thread(target=one.run, args=[spark], daemon=True) for one in integrations]
     threads += [threading.Thread(target=one.measure_backlog, daemon=True) for one in integrations]
     for thread in threads:
@@ -167,9 +165,7 @@ def _run(
                 raise SinkError(failure.reason)
             if not is_announced and all(one.has_begun.is_set() for one in integrations):
                 is_announced = True
-                announce(
-                    STARTED, {"worker": worker, "integrations": [one.stats.name for one in integrations]}
-                )
+                announce(STARTED, {one.stats.name: one.stats.state for one in integrations})
             time.sleep(_WATCH_SECONDS)  # not `wait`, whose lock the signal handler needs
     except Exception:
         if not stopping.is_set():  # a signal to the process group also ends the JVM
