@@ -1,6 +1,6 @@
 """One MQTT connection of the worker, with manual acknowledgements.
 
-It reads even when it is full: the acknowledgements that free its memory arrive on the same socket as new messages.
+It never stops reading: the acknowledgements that free its memory arrive on the same socket as new messages.
 """
 
 from __future__ import annotations
@@ -26,10 +26,6 @@ _Result = TypeVar("_Result")
 ANSWER_SECONDS = 60.0
 """How long a broker that still answers pings may take for a CONNACK, a SUBACK or the next PUBACK."""
 _LIMITS = ClientLimits(checks_receive_maximum=False)  # Mosquitto 2.0.11 exceeds it with a backlog
-_SMALL_READ_BYTES = 4_096
-_BUSY_IN_FLIGHT, _GATHER_SECONDS = 100, 0.01
-"""With this many publishes unanswered, a small read is followed by this pause. Brokers send each PUBACK by itself,
-and passing them on one by one would make every process before the worker handle tiny batches."""
 
 
 def reason_text(code: int) -> str:
@@ -120,9 +116,6 @@ class Connection(asyncio.Protocol):
         self.core.receive_data(data, self._heard_at)
         self._handle_events()
         self.flush_soon()
-        if self.core.in_flight > _BUSY_IN_FLIGHT and len(data) < _SMALL_READ_BYTES and self._transport:
-            self._transport.pause_reading()
-            self._loop.call_later(_GATHER_SECONDS, self._resume_reading)
 
     def connection_lost(self, _exc: Exception | None) -> None:
         """End the connection."""
@@ -137,10 +130,6 @@ class Connection(asyncio.Protocol):
         """Undo `pause_writing`."""
         self.is_writable = True
         self.flush_soon()
-
-    def _resume_reading(self) -> None:
-        if self._transport and not self._transport.is_closing():
-            self._transport.resume_reading()
 
     def _handle_events(self) -> None:
         for event in self.core.events_received():
