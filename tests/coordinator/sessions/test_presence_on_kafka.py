@@ -3,6 +3,7 @@
 import asyncio
 import json
 import time
+from contextlib import closing
 
 import pytest
 
@@ -11,6 +12,11 @@ from contracts.presence_record import topic_of
 from coordinator.sessions.presence_publications import PresencePublications
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from edge.mqtt.packets import Subscription
+from identity.answers import Rules
+from identity.credentials import BasicCredentials
+from identity.database import open_database
+from identity.passwords import hash_password
+from identity.stored_credentials import StoredCredentials
 from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
@@ -73,3 +79,31 @@ async def test_postponed_messages_survive_their_owner_and_a_stopping_gateway_rep
     # No router has read the subscription, so each message must carry its route (I2).
     for message in published(cluster, longest) + published(cluster, "popular"):
         assert message.routes == (publish_record.RouteHit(PRESENCE, "backend", "device"),)
+
+
+async def test_subscribe_rules_decide_who_gets_presence(start, cluster, tmp_path, monkeypatch):
+    filters = (PRESENCE, topic_of("own"), topic_of("secret"))
+    granted = {
+        "unlimited": (None, filters),
+        "backend": ((f"(?filter){PRESENCE}",), filters),
+        "wildcard": (("(?filter)#",), ()),
+        "own": (("(?filter)$SYS/clients/${clientid}/state",), (topic_of("own"),)),
+        "denied": ((f"(?filter){PRESENCE}", f"(?deny){topic_of('secret')}"), (topic_of("own"),)),
+    }
+    url, hashed = f"sqlite:///{tmp_path}/identity.db", hash_password(b"right")
+    with closing(open_database(url)) as database:
+        for name, (rules, _) in granted.items():
+            StoredCredentials(database).add(
+                BasicCredentials(name=name, username=name, password_hash=hashed, rules=Rules(subscribe=rules))
+            )
+    monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", "basic")
+    _, address = await start("gw1", presence=True, database=url)
+    for name, (_, allowed) in granted.items():
+        client = await join(address, name, 600, user_name=name, password=b"right")
+        codes = await client.subscribe(*(Subscription(one, 1) for one in filters))
+        assert codes == tuple(1 if one in allowed else 0x87 for one in filters), name
+        await client.disconnect()
+    client = await join(address, "secret", user_name="wildcard", password=b"right")
+    [online] = await asyncio.to_thread(published, cluster, "secret")
+    assert {route.node for route in online.routes} == {"unlimited", "backend"}
+    await client.disconnect()
