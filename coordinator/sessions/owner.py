@@ -175,13 +175,14 @@ class Owner(GroupRole[OwnedPartition]):
                 effects += owned.decide(batch.records.get(number, ()), now_ms, others)
                 if effects:
                     decided.append((owned, effects))  # events without effects may be read again
-        if decided:
-            self._transactions.commit(batch, decided, decided_at)
+        gathered = self._transactions.commit(batch, decided, decided_at) if decided else 0.0
         self._watch(partitions)
         self._returns.start([owned.ownership.returns for owned in partitions])
         self.sessions = sum(owned.ownership.census.sessions for owned in partitions)
         if sum(map(len, batch.records.values())) >= _BUSY:
-            time.sleep(min(_PAUSE * (time.monotonic() - decided_at), _GATHER))
+            # Events have also accumulated while presence waited for its barrier.
+            pause = min(_PAUSE * (time.monotonic() - decided_at - gathered), _GATHER)
+            time.sleep(max(pause - gathered, 0.0))
 
     def _repair(self, batch: GroupBatch[OwnedPartition]) -> None:
         """Undo late tombstones before any grant: a client that returns to its node does not rewrite its routes."""

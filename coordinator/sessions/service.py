@@ -60,9 +60,8 @@ class SessionsService:
         returns = ReturnScheduler(QueueReader(context, offline, self._stopping.is_set), subscriptions.groups)
         publisher = publishing.batch_publisher(self._stopping.is_set)
         wills = WillPublications(kafka, topics, context.partitioner, publisher)
-        transactions = Transactions(
-            context, wills, PresencePublications(context.node, publisher), Releases(ended)
-        )
+        presence = PresencePublications(context, subscriptions.route_headers(self._stopping.is_set))
+        transactions = Transactions(context, wills, presence, Releases(ended))
         fences = Fences(kafka, topics, self._leases)
         self.owner = Owner(context, self.liveness, transactions, fences, subscriptions.tombstones, returns)
         self.dispatcher = Dispatcher(

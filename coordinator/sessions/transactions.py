@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import time
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -73,8 +74,11 @@ class Transactions:
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
 
-    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> None:
+    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> float:
         """Write the effects that were decided at `decided_at` (by `time.monotonic`).
+
+        Returns:
+            The seconds for which presence delayed the transaction.
 
         Raises:
             KafkaException, KafkaNotReadyError, StoreUnavailableError: The outcome is unknown; reload the partitions.
@@ -82,7 +86,8 @@ class Transactions:
         for owned, some in decided:
             for client_id in self._removal.remove(some, decided_at):
                 some.append(owned.ownership.removals.queue(client_id, epoch_ms()))
-        effects = [effect for _, some in decided for effect in some]
+        effects = [effect for _, some in decided for effect in some if type(effect) is not PublishPresence]
+        has_presence = len(effects) < sum(len(some) for _, some in decided)
         self._plain.write(effects)
         responses = [response for effect in effects for response in self._responses(effect)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
@@ -90,14 +95,17 @@ class Transactions:
         returns = self._releases.returns(effects)
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
-        presence = self._presence.prepare(decided) if PublishPresence in map(type, effects) else None
+        began_at = time.monotonic()
+        presence = self._presence.prepare(decided) if has_presence else None
+        delay = time.monotonic() - began_at
 
         def write(transaction: Transaction) -> None:
             for returned in returns:
                 self._return(transaction, returned)
             for owned, some in decided:
                 for effect in some:
-                    self._store(transaction, owned.number, effect)
+                    if type(effect) is not PublishPresence:
+                        self._store(transaction, owned.number, effect)
             for topic, key, value in responses:
                 if topic.name not in unavailable:
                     transaction.produce(topic.name, value, key, partition=0)
@@ -111,6 +119,7 @@ class Transactions:
         for topic, key, value in responses:
             if topic.name in unavailable:
                 self._defer(topic.name, key, value)
+        return delay
 
     def close(self) -> None:
         """Disconnect, dropping deferred responses."""

@@ -14,6 +14,7 @@ from contracts.publish_record import RouteHit, join_route_rows, route_rows, rout
 from contracts.record_sizes import MIN_ROUTES_ROOM
 from contracts.route_table import APP, DEVICE, NODE, NODE0, takes
 from sluicemq.formats.headers import Headers
+from sluicemq.formats.system_topics import SYSTEM_PREFIX
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
@@ -47,6 +48,9 @@ class PendingRoutes:
         """How many subscriptions in the cluster bypass their session's log."""
         self._positions: dict[int, int] = {}
         self._version: Headers = []
+        self._system_filters = 0
+        self.system_version: Sequence[tuple[str, bytes]] | None = ()
+        """`version(1)` at the last `snapshot`; None if a route could match a topic under `$SYS/`. For any thread."""
 
     def __len__(self) -> int:
         return sum(len(nodes) for kinds in self._targets.values() for nodes in kinds.values())
@@ -65,6 +69,7 @@ class PendingRoutes:
         targets = self._targets.get(filter)
         if targets is None:
             targets = self._targets[filter] = {}
+            self._system_filters += filter.startswith(SYSTEM_PREFIX)
             if shape := shape_of(filter):
                 self._shapes[shape] += 1
         targets.setdefault(kind, {})[node] = offset
@@ -88,6 +93,10 @@ class PendingRoutes:
         self._version = self._version or [routes_version_header(self._positions)]
         return self._version
 
+    def snapshot(self) -> None:
+        """Update `system_version`. Call it between records: a subscription lacks its routes while it is replaced."""
+        self.system_version = None if self._system_filters else self.version(1)
+
     def prunable(self, partition: int, version: int) -> int:
         """`version`, limited to the routes read so far; 0 if it would prune nothing."""
         rows = self._by_age.get(partition)
@@ -101,6 +110,7 @@ class PendingRoutes:
             # Else it has ended, or a newer record of the same route follows.
             if self._targets.get(filter, {}).get(kind, {}).get(node) == offset:
                 self._drop(filter, kind, node)
+        self.snapshot()
 
     def header(self, topic: str, qos: int, room: int = MIN_ROUTES_ROOM) -> tuple[str, bytes] | None:
         """The `routes` header of a message; None if no route matches.
@@ -168,6 +178,7 @@ class PendingRoutes:
         if targets:
             return
         del self._targets[filter]
+        self._system_filters -= filter.startswith(SYSTEM_PREFIX)
         if shape := shape_of(filter):
             self._shapes[shape] -= 1
             if not self._shapes[shape]:

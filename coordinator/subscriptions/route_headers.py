@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 
 from contracts import retained_record
@@ -48,6 +48,23 @@ class RouteHeaders:
         if not messages:
             return []
         self._view.catch_up()
+        return self._ask(messages)
+
+    def of_system(
+        self, messages: Iterable[tuple[str, int, int]]
+    ) -> list[Header | RoutesTooLargeError | None] | None:
+        """As `of`, for messages under `$SYS/` without RETAIN.
+
+        Returns:
+            None if no route is pending there. That usual case neither reads `messages` nor waits for the event loop.
+        """
+        self._view.catch_up()
+        if (version := self._pending.system_version) is None:
+            return self._ask(list(messages))
+        self.version = version
+        return None
+
+    def _ask(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | RoutesTooLargeError | None]:
         answer: Future[_Answer] = Future()
         self._loop.call_soon_threadsafe(
             _answer,

@@ -45,6 +45,7 @@ class SubscriptionService:
         await self.tail.load()
         for partition, position in self.tail.positions.items():  # loading leaves out superseded records
             self.pending.advance(partition, position)
+        self.pending.snapshot()
 
     def start(self) -> None:
         """Follow the log."""
@@ -79,6 +80,7 @@ class SubscriptionService:
                 self.tombstones.add(key)
             if (node := self._state.apply(*position_of(record), key, record.value())) is not None:
                 lost[node].append(key)
+        self.pending.snapshot()  # before the tail's positions let a thread pass the barrier
         for node, keys in lost.items():
             self._requests.contradicted(node, keys)
 

@@ -39,6 +39,9 @@ def test_agrees_with_a_plain_model(steps: list[tuple[str, int, Any, Any]], topic
         else:
             fresh.prune(partition, subject)
             rows = [row for row in rows if row[0] != partition or row[1] >= subject]
+        if what != "prune":
+            fresh.snapshot()
+        assert (fresh.system_version is None) == any(matches(row[2], "$SYS/x") for row in rows)
         before = fresh.header(topic, qos)  # Cached matches must not outlive the next step.
         assert before == (routes_header(now) if (now := fresh.match(topic, qos)) else None)
     hits = {RouteHit(filter, node, kind) for _, _, filter, node, kind in rows}

@@ -11,7 +11,7 @@ import pytest
 from contracts import subscription_record
 from contracts.kafka_topics import subscription_partition
 from contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
-from contracts.publish_record import RouteHit
+from contracts.publish_record import RouteHit, routes_header
 from contracts.route_table import DEVICE, NODE
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND, SubscriptionRecord
 from coordinator.logs import Logs
@@ -88,6 +88,24 @@ async def test_an_item_waits_for_all_that_was_durable_before_it(cluster: Cluster
         setting.enter(str(number))
         assert await setting.released.get() == str(number)
         assert setting.pending.match(f"t/{number}", 0) == [RouteHit(f"t/{number}", "gw2")]
+    await setting.stop()
+
+
+async def test_system_messages_wait_for_the_event_loop_only_while_they_have_routes(cluster: Cluster) -> None:
+    setting, messages = Setting(cluster), [("$SYS/a", 1, 100)]
+    routes = setting.service.route_headers(lambda: False)
+    await setting.subscribe("c", "#", kind=DEVICE_KIND)
+    await setting.service.load()
+    setting.tail.start()
+    assert routes.of_system(messages) is None  # this call blocks the event loop
+    assert routes.version == setting.pending.version(1) != ()
+    for _ in range(10):
+        await setting.subscribe("d", "$SYS/+", qos=1)
+        found = await asyncio.to_thread(routes.of_system, messages)
+        assert found == [routes_header([RouteHit("$SYS/+", "gw2")])]
+        setting.pending.prune(subscription_partition("$SYS/+", 2), 100)
+        assert routes.of_system(messages) is None
+        assert routes.version == setting.pending.version(1)
     await setting.stop()
 
 
