@@ -1,0 +1,47 @@
+"""How code that changes something tells the audit trail, without knowing who asked for the change.
+
+The API and the command line enter `recording` for each request or command. Outside it, as in a gateway, nothing is
+recorded. This module must not import the SQL libraries, because every command loads it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass
+
+
+@dataclass
+class Recorder:
+    """Receives the changes of one request or command."""
+
+    write: Callable[[str, Mapping[str, object]], None]
+    """Stores a summary and its details. It must not raise, because the change has happened."""
+    changes: int = 0
+
+
+_RECORDER: ContextVar[Recorder | None] = ContextVar("recorder", default=None)
+
+
+def record_change(summary: str, /, **details: object) -> None:
+    """Add an audit entry. Blocking: call it once the change is committed, outside any database transaction.
+
+    Args:
+        summary: A sentence in the past tense, without a full stop: "Ended the drain of gw3".
+        details: What was stored, as JSON values, and never a secret. Long texts and lists are shortened.
+    """
+    if recorder := _RECORDER.get():
+        recorder.changes += 1
+        recorder.write(summary, details)
+
+
+@contextmanager
+def recording(write: Callable[[str, Mapping[str, object]], None]) -> Iterator[Recorder]:
+    """Pass the block's changes to `write`, also those in threads that inherit its context, as routes do."""
+    recorder = Recorder(write)
+    token = _RECORDER.set(recorder)
+    try:
+        yield recorder
+    finally:
+        _RECORDER.reset(token)
