@@ -57,7 +57,9 @@ class ClientState:
         "is_will_triggered",
         "keep_alive",
         "last_sent",
+        "max_subscriptions",
         "outflow",
+        "own_rate",
         "permissions",
         "settled",
         "unconfirmed",
@@ -90,6 +92,10 @@ class ClientState:
         """What it may publish and subscribe to; None: everything."""
         self.incoming: tuple[RateLimit, ...] = ()
         """The limits on its publishes."""
+        self.own_rate: RateLimit | None = None
+        """The publish limit of its credentials, which replaces the node's limit per client."""
+        self.max_subscriptions: int | None = None
+        """The limit of its credentials, which replaces the node's."""
         self.outflow: DeliveryLimit | None = None
         """The limit on its deliveries, if any."""
         self.authentication_data: bytes | None = None
