@@ -7,6 +7,7 @@ from typing import Self
 
 from pydantic import model_validator
 
+from configuration.json_syntax import describe_json_error
 from configuration.sections.authentication import HttpSection
 from identity.answers import Rules
 from identity.providers.bounded_http import BoundedHttp
@@ -35,8 +36,8 @@ class HttpSettings(HttpSection):
             return {}
         try:
             headers = json.loads(secret.get_secret_value())
-        except (ValueError, RecursionError):
-            headers = None
+        except (ValueError, RecursionError) as error:
+            raise ValueError(f"the headers must be a JSON object ({describe_json_error(error)})") from None
         if not isinstance(headers, dict) or not all(
             isinstance(text, str) and text.isprintable() for pair in headers.items() for text in pair
         ):
