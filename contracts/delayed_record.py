@@ -3,6 +3,10 @@
 Key = topic name + U+0000 + a unique id, value = the payload, headers = those of the future publish record
 (contracts/publish_record.py), then `due-at`. The publish record and the tombstone are written in one transaction, so a
 message without a tombstone is still pending.
+
+A cancellation is only a request, under a key of its own. The scheduler alone decides between publishing and cancelling,
+and the message's one tombstone says which it did. The request has no value, so readers that do not know it take it for
+the deletion of an unknown key, and compaction removes it.
 """
 
 from __future__ import annotations
@@ -20,6 +24,10 @@ DUE_AT = "due-at"
 SOURCES = 2_000_000
 """The QoS 2 exchange of a delayed publish adds this to its partition to form the source partition."""
 
+CANCELLED = ("cancelled", b"1")
+"""The header of a tombstone whose message was cancelled instead of published."""
+
+_CANCEL_PREFIX = b"\0cancel\0"  # no message's key starts with U+0000
 _SEPARATOR = "\0"
 _NOT_DELAYED = ("$SYS/", "$exclusive/", DELAYED_PREFIX)
 _LATEST_MS = 1 << 53
@@ -62,6 +70,16 @@ def decode_key(key: bytes | None) -> tuple[bytes, str]:
     if not topic or not separator:
         raise RecordError("a delayed message's key is not topic + U+0000 + id")
     return topic, h.text("(key)", id)
+
+
+def encode_cancellation(key: bytes) -> bytes:
+    """The key of a request to cancel the message with this key. Write it to the message's partition."""
+    return _CANCEL_PREFIX + key
+
+
+def decode_cancellation(key: bytes) -> bytes | None:
+    """The key of the message that a request names; None if `key` is not a request's."""
+    return key.removeprefix(_CANCEL_PREFIX) if key.startswith(_CANCEL_PREFIX) else None
 
 
 def due_header(due_at_ms: int) -> tuple[str, bytes]:

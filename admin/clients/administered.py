@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands, CommandSender
+from admin.clients.delayed import Outcome, Pending
 from admin.clients.errors import (
     ClusterTimeoutError,
     ConflictError,
@@ -21,13 +22,14 @@ from admin.clients.queued import QueueCounter, QueuedMessages
 from admin.clients.retained import Place
 from admin.clients.view import ClusterView, follow_cluster
 from admin.clients.writing import Writer
-from contracts import retained_record
+from contracts import delayed_record, retained_record
 from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
 from contracts.session_record import CONNECTED
 from contracts.subscription_record import SubscriptionRecord
+from identity.changes import record_change
 from kafkaio import Kafka, KafkaException
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
@@ -45,6 +47,7 @@ _REJECTIONS = {
 """Explanations of SUBACK reason codes."""
 _FAILED = 0x80
 _NO_SUBSCRIPTION = 0x11
+_LAG_SECONDS = 1.0  # by which the view of another admin server may be ahead
 _RETRY_SECONDS = 0.3  # lets a client finish connecting or disconnecting
 
 
@@ -200,6 +203,41 @@ class AdministeredClients:
             return held is None or held.place != before.place
 
         self._await(is_gone, "the message was deleted but is still visible")
+
+    def cancel_delayed(self, topic: str, id: str) -> None:
+        """Cancel a delayed message. If this returns, it is never published. The call may be repeated.
+
+        Raises:
+            ConflictError: It has been published.
+            NotFoundError: It is not waiting, and its outcome is unknown.
+            ClusterTimeoutError: No scheduler has decided in time.
+        """
+        key = delayed_record.encode_key(topic, id)
+        self.view.follower.wait_for(
+            lambda: self.view.delayed.get(key) is not None, self.limit(_LAG_SECONDS, 2)
+        )
+        with self.view.reading() as view:
+            found = view.delayed.get(key)
+        if found is None:
+            raise NotFoundError(
+                f"no delayed message {id[:80]!r} is waiting on {topic[:80]!r}: it may have been published or cancelled"
+            )
+        outcome = self._cancel(key, found) if isinstance(found, Pending) else found
+        if outcome is Outcome.PUBLISHED:
+            raise ConflictError(f"too late: the delayed message on {topic[:80]!r} has already been published")
+
+    def _cancel(self, key: bytes, pending: Pending) -> Outcome | None:
+        message = pending.message
+        details = {"topic": message.topic, "id": message.id, "client_id": message.client_id}
+        self.publisher.request_cancellation(key, pending.partition)
+        record_change(f"Requested the cancellation of a delayed message on {message.topic}", **details)
+        self._await(
+            lambda: pending.outcome is not None,
+            "no coordinator has confirmed the cancellation, so the message may still be published",
+        )
+        if pending.outcome is Outcome.CANCELLED:
+            record_change(f"Cancelled a delayed message on {message.topic}", **details)
+        return pending.outcome
 
     def _connection(self, client_id: str) -> str:
         with self.view.reading() as view:

@@ -12,7 +12,7 @@ from contextlib import closing
 from typing import Protocol
 
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS
-from admin.clients.errors import ClusterTimeoutError, NotReadyError, RejectedError
+from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError, RejectedError
 from admin.clients.writing import Writer
 from contracts import delayed_record, publish_record
 from contracts.kafka_topics import KafkaTopics
@@ -21,6 +21,7 @@ from contracts.publish_record import PublishRecord
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException, TopicPartition
 from kafkaio.batches import follow
+from kafkaio.records import record_headers
 from kafkaio.topics import partition_count
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
@@ -35,6 +36,9 @@ class MessagePublisher(Protocol):
 
     def publish(self, record: PublishRecord) -> int:
         """Block until the message is published or scheduled, and return its due time in Unix ms."""
+
+    def request_cancellation(self, key: bytes, partition: int) -> None:
+        """Block until Kafka has the request to cancel a delayed message."""
 
 
 def due_in(topic: str) -> tuple[str, int]:
@@ -76,6 +80,7 @@ class Publisher:
         Raises:
             RejectedError: The message is too large, or its topic is invalid or reserved.
             NotReadyError: Kafka is unavailable.
+            ConflictError: The message was cancelled while it waited for a scheduler.
             ClusterTimeoutError: The message was written but not published in time; it will be once a scheduler runs.
         """
         topic, seconds = due_in(record.topic)
@@ -96,6 +101,19 @@ class Publisher:
             raise NotReadyError(f"cannot publish through Kafka at {self._kafka}: {error}") from error
         return due_at_ms
 
+    def request_cancellation(self, key: bytes, partition: int) -> None:
+        """Ask a partition's scheduler to cancel a message. The message's tombstone is the answer.
+
+        Raises:
+            NotReadyError: Kafka is unavailable.
+        """
+        try:
+            self._writer.write(
+                self._topic, delayed_record.encode_cancellation(key), None, partition=partition
+            )
+        except (KafkaException, KafkaNotReadyError) as error:
+            raise NotReadyError(f"cannot cancel through Kafka at {self._kafka}: {error}") from error
+
     def _await_published(self, key: bytes, partition: int, offset: int) -> None:
         """Wait for the message's tombstone, which commits in the same transaction as the publish."""
         began_at, kafka = time.monotonic(), round_trip(self._kafka)
@@ -103,6 +121,8 @@ class Publisher:
             while time.monotonic() - began_at < (seconds := kafka.limit(TIMEOUT_SECONDS, ROUND_TRIPS)):
                 message = next(records)
                 if message is not None and message.key() == key and message.value() is None:
+                    if delayed_record.CANCELLED in record_headers(message):
+                        raise ConflictError("an operator cancelled the message before it was published")
                     return
         raise ClusterTimeoutError(
             f"Kafka has the message, but no gateway has published it within {seconds:.0f} s: check that a "

@@ -57,7 +57,7 @@ class ClusterView:
 
     def take_delayed(self, entry: Entry) -> None:
         """Apply a record of `tbmq.msg.delayed`."""
-        self.delayed.take(entry.key, entry.value, entry.headers)
+        self.delayed.take(entry.partition, entry.key or b"", entry.value, entry.headers)
 
 
 def follow_cluster(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, KafkaFollower]:

@@ -1,12 +1,14 @@
 """The delayed-message scheduler, for the partitions of `tbmq.msg.delayed` that are assigned to this coordinator.
 
-A due message and its tombstone are written in one transaction, so the message is published exactly once.
+A due message and its tombstone are written in one transaction, so the message is published exactly once. The tombstone
+of a cancelled message is fenced in the same way, so no message is both cancelled and published.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection
+from itertools import islice
 
 from typing_extensions import override
 
@@ -42,6 +44,8 @@ class DelayedPartition:
         """Load it. Raises `KafkaException`."""
         self.number = takeover.partition
         self.timers = TimerQueue()
+        self.to_cancel: set[bytes] = set()
+        """The keys in `timers` whose cancellation has been requested."""
         self.next_offset = takeover.ends[topic]
         """All records before it are in `timers`."""
         # Batch by batch, because the waiting payloads need not fit into memory.
@@ -56,7 +60,10 @@ class DelayedPartition:
         key = message.key() or b""
         value = message.value()
         if value is None:
-            self.timers.remove(key)
+            if (requested := delayed_record.decode_cancellation(key)) is None:
+                self.remove(key)
+            elif requested in self.timers:
+                self.to_cancel.add(requested)
             return
         try:
             delayed_record.decode_key(key)
@@ -64,7 +71,13 @@ class DelayedPartition:
         except RecordError as error:
             log.warning("Skipping delayed record %d:%d: %s", self.number, offset, error)
             return
+        self.to_cancel.discard(key)  # that request was for the message which this one replaces
         self.timers.put(key, due_ms, offset, len(value))
+
+    def remove(self, key: bytes) -> None:
+        """Forget a message whose tombstone is committed."""
+        self.timers.remove(key)
+        self.to_cancel.discard(key)
 
 
 class Scheduler(GroupRole[DelayedPartition]):
@@ -105,6 +118,9 @@ class Scheduler(GroupRole[DelayedPartition]):
         for number, partition in batch.states.items():
             for record in batch.records.get(number, ()):
                 partition.take(record)
+            while partition.to_cancel:  # all of them, before any can be published
+                cancelled = list(islice(partition.to_cancel, _BATCH_MESSAGES))
+                self._finish(batch, partition, cancelled, [delayed_record.CANCELLED], [])
             now_ms = epoch_ms()
             if due := partition.timers.take_due(now_ms, _BATCH_MESSAGES, _BATCH_BYTES):
                 batch.changed.add(number)
@@ -132,19 +148,33 @@ class Scheduler(GroupRole[DelayedPartition]):
                 log.warning("Dropped the delayed message %r: %s", key[:120], outcome.error)
             else:
                 ready.append(outcome)
+        self._finish(batch, partition, finished, [], ready)
+        for key, offset in due:
+            if offset not in records:
+                partition.remove(key)
+        self._counters.delayed_published += len(ready)
+
+    def _finish(
+        self,
+        batch: GroupBatch[DelayedPartition],
+        partition: DelayedPartition,
+        keys: list[bytes],
+        headers: h.Headers,
+        ready: list[Prepared],
+    ) -> None:
+        """Commit tombstones with these keys and headers, together with the publishes in `ready`."""
         # The offset only fences: a load reads the whole partition.
         position = TopicPartition(self._topics.delayed, partition.number, partition.next_offset)
 
         def write(transaction: Transaction) -> None:
-            for key in finished:
-                transaction.produce(self._topics.delayed, None, key, partition=partition.number)
+            for key in keys:
+                transaction.produce(self._topics.delayed, None, key, headers, partition.number)
             self._publisher.write(transaction, ready)
             transaction.flush()  # a successor of an earlier release waits for the tombstones, not for the offset
 
         batch.commit([position], write)
-        for key in finished + [key for key, offset in due if offset not in records]:
-            partition.timers.remove(key)
-        self._counters.delayed_published += len(ready)
+        for key in keys:
+            partition.remove(key)
 
     def _message(self, record: Message, now_ms: int) -> InboundMessage:
         topic, _ = delayed_record.decode_key(record.key())

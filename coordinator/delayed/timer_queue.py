@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 RETRY_MS = 1_000
 """How long postponed messages wait; pending routes are pruned that often."""
+_SPARE_ENTRIES = 100  # so that a small heap is not rebuilt at every removal
 
 
 class TimerQueue:
@@ -24,6 +25,9 @@ class TimerQueue:
     def __len__(self) -> int:
         return len(self._entries)
 
+    def __contains__(self, key: bytes) -> bool:
+        return key in self._entries
+
     def put(self, key: bytes, due_ms: int, offset: int, size: int) -> None:
         """Add a message of `size` bytes, replacing any with the same key."""
         self._entries[key] = offset, size
@@ -32,6 +36,10 @@ class TimerQueue:
     def remove(self, key: bytes) -> None:
         """Remove a published or cancelled message."""
         self._entries.pop(key, None)
+        # The quota no longer counts it, but it could stay in the heap for weeks.
+        if len(self._heap) > 2 * len(self._entries) + _SPARE_ENTRIES:
+            self._heap = list(filter(self._is_current, self._heap))
+            heapq.heapify(self._heap)
 
     @property
     def next_due_ms(self) -> int | None:
@@ -73,5 +81,9 @@ class TimerQueue:
             yield key, offset
 
     def _skip(self) -> None:
-        while self._heap and self._entries.get(self._heap[0][2], (-1, 0))[0] != self._heap[0][1]:
+        while self._heap and not self._is_current(self._heap[0]):
             heapq.heappop(self._heap)
+
+    def _is_current(self, entry: tuple[int, int, bytes]) -> bool:
+        _, offset, key = entry
+        return self._entries.get(key, (-1, 0))[0] == offset

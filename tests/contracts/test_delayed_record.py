@@ -83,3 +83,11 @@ def test_a_record_without_a_node_gets_the_publishing_node(taken_by: bytes | None
     assert delayed_record.published_headers([("node", taken_by), ("due-at", b"9")], 77, "gw1") == [
         ("node", node)
     ]
+
+
+def test_golden_cancellation() -> None:
+    request = delayed_record.encode_cancellation(b"a\0id")
+    assert request == b"\0cancel\0a\0id"
+    assert delayed_record.decode_cancellation(request) == b"a\0id"
+    assert delayed_record.decode_cancellation(b"cancel\0id") is None
+    assert delayed_record.CANCELLED == ("cancelled", b"1")

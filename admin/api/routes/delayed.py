@@ -1,10 +1,13 @@
-"""List delayed messages."""
+"""List and cancel delayed messages."""
 
 from __future__ import annotations
 
-from fastapi import APIRouter
+from http import HTTPStatus
+from typing import Annotated
 
-from admin.api.caller import Clients, Viewer
+from fastapi import APIRouter, Query
+
+from admin.api.caller import Clients, Operator, Viewer
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern
 from admin.clients.delayed import DelayedMessage
 
@@ -19,3 +22,16 @@ def list_delayed(
     with clients.view.reading() as view:
         total, found = view.delayed.find(search, offset, limit)
     return Page(total=total, items=found)
+
+
+@router.delete("/message", status_code=HTTPStatus.NO_CONTENT)
+def cancel_delayed(
+    _: Operator,
+    clients: Clients,
+    topic: Annotated[
+        str, Query(min_length=1, description="The listed topic, without `$delayed/<seconds>/`.")
+    ],
+    id: Annotated[str, Query(description="The listed id.")],
+) -> None:
+    """Cancel a delayed message. After 204 it is never published; 409 means that it has been. After 504, ask again."""
+    clients.cancel_delayed(topic, id)

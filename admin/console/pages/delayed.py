@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from nicegui import ui
 
-from admin.console.listing import Cell, Column, Listing, Row, paged
+from admin.console.dialogs import confirm_removal
+from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.pages.clients import client_cell
 from admin.console.shell import console_page
 from admin.console.view import View
@@ -19,6 +20,20 @@ REFRESH_SECONDS = 5.0
 async def delayed(view: View) -> None:
     """List delayed messages, soonest first."""
     page_head("Delayed messages", "Messages sent to $delayed/SECONDS/TOPIC wait here until they are due.")
+    listing: Listing
+
+    def cancel(row: Row) -> None:
+        confirm_removal(
+            view,
+            f"Cancel the delayed message on {row['topic']}?",
+            f"It is due at {timestamp(row['due_at_ms'])}. Its publisher is not notified.",
+            "/delayed/message",
+            listing.refresh,
+            verb="Do not publish",
+            topic=row["topic"],
+            id=row["id"],
+        )
+
     listing = Listing(
         view,
         "delayed messages",
@@ -31,6 +46,7 @@ async def delayed(view: View) -> None:
             Column("Retain", lambda row: "yes" if row["retain"] else "no"),
             Column("Publisher", lambda row: client_cell(row["client_id"]) if row["client_id"] else ""),
         ),
+        (Action("Cancel", cancel, danger=True),) if view.may_change else (),
         empty="No delayed messages.",
         search="Search by topic",
     )

@@ -14,7 +14,14 @@ from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.retained import Place
 from admin.clients.sessions import ApplicationProgress
 from admin.clients.view import ClusterView
-from contracts import command_answer, publish_record, retained_record, session_record, subscription_record
+from contracts import (
+    command_answer,
+    delayed_record,
+    publish_record,
+    retained_record,
+    session_record,
+    subscription_record,
+)
 from contracts.command_answer import DONE, CommandAnswer
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
@@ -111,6 +118,12 @@ class FakeCluster:
                 time.time_ns() // 1_000_000,
             )  # fmt: skip
 
+    def delay(self, topic: str, id: str, due_at_ms: int = 4_000_000_000_000) -> None:
+        """A delayed message waits."""
+        headers = publish_record.encode_headers(PublishRecord(topic, b"", "c1", "gw1", 1, True))
+        key = delayed_record.encode_key(topic, id)
+        self.view.delayed.take(0, key, b"", [*headers, delayed_record.due_header(due_at_ms)])
+
     # admin.clients.commands.CommandSender
 
     def send(
@@ -141,6 +154,12 @@ class FakeCluster:
         if record.retain:
             self.retain(record)
         return 1_764_410_000_000
+
+    def request_cancellation(self, key: bytes, partition: int) -> None:
+        with self.view.lock:
+            self.view.delayed.take(partition, delayed_record.encode_cancellation(key), None, [])
+            if not self.is_silent:
+                self.view.delayed.take(partition, key, None, [delayed_record.CANCELLED])
 
     # admin.clients.administered.PayloadReader
 

@@ -58,3 +58,14 @@ def test_unpublished_messages_are_requeued() -> None:
     agenda.put(b"k", 5, 7, 1)
     assert agenda.take_due(4, 1, _ALL) == []
     assert agenda.take_due(5, 1, _ALL) == [(b"k", 7)]
+
+
+def test_messages_that_are_removed_before_they_are_due_free_their_memory() -> None:
+    timers = TimerQueue()
+    timers.put(b"second", 2, 0, 1)
+    timers.put(b"first", 1, 1, 1)
+    for offset in range(2, 5_000):
+        timers.put(b"%d" % offset, 3, offset, 1)
+        timers.remove(b"%d" % offset)
+    assert len(timers._heap) < 200
+    assert timers.take_due(3, _ALL, _ALL) == [(b"first", 1), (b"second", 0)]

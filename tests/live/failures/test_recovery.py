@@ -50,6 +50,7 @@ async def test_a_gateway_kill_under_traffic_loses_nothing(stack, connect):
         wills.takeovers_publish_each_will_once,
         shared.each_message_reaches_one_member,
         persistent.sessions_get_every_message,
+        delayed.cancellations_report_the_truth,
         delayed.delayed_messages_are_published_once,
         connections.a_storm_of_connects_is_answered,
     )
