@@ -25,6 +25,7 @@ from admin.api.routes import (
     route_test,
     session,
     shared_subscriptions,
+    stored_messages,
     subscriptions,
     traces,
     users,
@@ -54,7 +55,7 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     api = APIRouter(prefix=PREFIX, dependencies=[Depends(record_changes, scope="function")])
     for routes in (
         session, users, credentials, blocked, authentication, view, clients, subscriptions, retained,
-        messages, overview, kafka, route_test, shared_subscriptions, delayed, traces, audit,
+        messages, overview, kafka, route_test, shared_subscriptions, delayed, stored_messages, traces, audit,
     ):  # fmt: skip
         api.include_router(routes.router)
     app.include_router(api)

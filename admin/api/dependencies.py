@@ -10,6 +10,7 @@ from admin.api.caller import AppServices
 from admin.cluster.cluster import ObservedCluster
 from admin.errors import NotConfiguredError
 from stores.historical import StatisticsStore
+from stores.messages import MessageStore
 
 
 def cluster(services: AppServices) -> ObservedCluster:
@@ -43,3 +44,21 @@ def statistics(found: NeedsCluster) -> StatisticsStore:
 
 
 NeedsStatistics = Annotated[StatisticsStore, Depends(statistics)]
+
+
+def message_store(found: NeedsCluster) -> MessageStore:
+    """Return the message store.
+
+    Raises:
+        NotConfiguredError: The store is not configured.
+        StoreError: The store is unavailable.
+    """
+    if not found.sinks.has_messages:
+        raise NotConfiguredError(
+            "no message store: start `sluicemq up` or `sluicemq admin` with --message-store, "
+            "or set SLUICEMQ_MESSAGE_STORE"
+        )
+    return found.sinks.messages()
+
+
+NeedsMessageStore = Annotated[MessageStore, Depends(message_store)]

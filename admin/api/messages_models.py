@@ -6,7 +6,7 @@ import json
 from base64 import b64decode, b64encode
 from typing import Annotated, Any
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, StringConstraints
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, StringConstraints, TypeAdapter
 
 from admin.clients.errors import RejectedError
 from admin.clients.retained import RetainedMessage
@@ -16,6 +16,7 @@ from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import validate_topic
 
 _MAX_PAYLOAD_CHARS = 2 << 20  # more than the largest packet needs in Base64
+_JSON = TypeAdapter[Any](Any)
 
 
 def _decoded(text: object) -> object:
@@ -205,13 +206,10 @@ def _text(payload: bytes) -> str | None:
 
 
 def _json(text: str | None) -> tuple[bool, object]:
-    """Return whether `text` is valid JSON, and its value."""
+    """Return whether `text` is JSON that a response can hold, and its value."""
     try:
-        value = json.loads(text or "", parse_constant=_no_number)
-    except (ValueError, RecursionError):
+        value = _JSON.validate_json(text or "")  # unlike json.loads, rejects lone surrogates and deep nesting
+        json.dumps(value, allow_nan=False)  # rejects NaN, and 1e999
+    except ValueError:
         return False, None
     return True, value
-
-
-def _no_number(_: str) -> None:
-    raise ValueError  # Python accepts NaN and Infinity, but JSON does not

@@ -71,7 +71,7 @@ def administration(
         typer.Option(
             envvar="SLUICEMQ_MESSAGE_STORE",
             help="URL of the message store, the same as its sink's.",
-            show_default="none: its lag is unavailable",
+            show_default="none: its messages and lag are unavailable",
         ),
     ] = None,
     statistics_store: Annotated[

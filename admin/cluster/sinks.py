@@ -24,7 +24,6 @@ class Sink:
     topic: str
     """The Kafka topic that it reads."""
     positions: Positions
-    close: Callable[[], None]
 
 
 @dataclass(frozen=True)
@@ -45,6 +44,7 @@ class Sinks:
         self._urls = urls
         self._topics = topics
         self._statistics: StatisticsStore | None = None
+        self._messages: MessageStore | None = None
         self._opened: dict[str, Sink] = {}
         self._store: Store | None = None
 
@@ -62,6 +62,21 @@ class Sinks:
         if self._statistics is None:
             self._statistics = StatisticsStore(self._urls.statistics or "")
         return self._statistics
+
+    @property
+    def has_messages(self) -> bool:
+        """Whether a message store is configured."""
+        return bool(self._urls.messages)
+
+    def messages(self) -> MessageStore:
+        """Return the message store. Blocking.
+
+        Raises:
+            StoreError: The store is not configured or is unavailable.
+        """
+        if self._messages is None:
+            self._messages = MessageStore(self._urls.messages or "")
+        return self._messages
 
     def names(self) -> dict[str, str]:
         """The sinks with a configured database, and the Kafka topic that each reads."""
@@ -95,9 +110,7 @@ class Sinks:
 
     def close(self) -> None:
         """Close the databases."""
-        for sink in self._opened.values():
-            sink.close()
-        for store in (self._statistics, self._store):
+        for store in (self._statistics, self._messages, self._store):
             if store is not None:
                 store.close()
 
@@ -109,12 +122,11 @@ class Sinks:
     def _open(self, name: str) -> Sink:
         topic = self.names()[name]
         if topic == self._topics.historical:
-            return Sink(name, topic, self.statistics().positions, lambda: None)
+            return Sink(name, topic, self.statistics().positions)
         if topic == self._topics.publishes:
-            messages = MessageStore(self._urls.messages or "")
-            return Sink(name, topic, messages.positions, messages.close)
+            return Sink(name, topic, self.messages().positions)
         store = self._session_store()
-        return Sink(name, topic, lambda partitions: _persisted(store, partitions), lambda: None)
+        return Sink(name, topic, lambda partitions: _persisted(store, partitions))
 
 
 def _persisted(store: Store, partitions: Iterable[int]) -> dict[int, int | None]:

@@ -138,7 +138,7 @@ class Listing:
         self._pager()
 
     def _pager(self) -> None:
-        with ui.element("div").classes("pager"):
+        with ui.element("div").classes("pager") as self.pager:
             self._count = ui.label().props("aria-live=polite")
             with ui.element("div").classes("buttons") as self._turns:
                 self._back = ui.button("Previous", on_click=lambda: self._turn(-1)).props(

@@ -27,6 +27,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
             MenuItem("/shared-subscriptions", "Shared subscriptions"),
             MenuItem("/retained", "Retained messages"),
             MenuItem("/delayed", "Delayed messages"),
+            MenuItem("/stored-messages", "Stored messages"),
         ),
     ),
     (

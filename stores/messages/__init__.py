@@ -3,6 +3,13 @@
 Written by `sinks/messages`; query it through `MessageStore`.
 """
 
-from stores.messages.store import ArrivedMessage, FoundMessage, MessageRange, MessageStore
+from stores.messages.store import (
+    ArrivedMessage,
+    FoundMessage,
+    MessageRange,
+    MessageStore,
+    StoredTopic,
+    TopicPage,
+)
 
-__all__ = ["ArrivedMessage", "FoundMessage", "MessageRange", "MessageStore"]
+__all__ = ["ArrivedMessage", "FoundMessage", "MessageRange", "MessageStore", "StoredTopic", "TopicPage"]

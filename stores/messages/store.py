@@ -5,14 +5,14 @@ from __future__ import annotations
 import heapq
 import itertools
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib.resources import files
 from typing import Any
 
-from sqlalchemy import ColumnElement, Connection, Select, bindparam, delete, insert, select, update
+from sqlalchemy import ColumnElement, Connection, Select, bindparam, delete, func, insert, select, update
 
 from sluicemq.formats.headers import Headers
-from sluicemq.formats.topics import matches, shape_of, validate_filter
+from sluicemq.formats.topics import matches, shape_of, validate_filter, validate_topic
 from stores import stored_headers
 from stores.log_positions import LogDatabase
 from stores.messages.tables import MESSAGES, POSITIONS, TOPICS
@@ -76,6 +76,25 @@ class MessageRange:
     """Whether the limit keeps the newest instead of the oldest."""
 
 
+@dataclass(frozen=True, slots=True)
+class TopicPage:
+    """Consecutive messages of one topic, oldest first."""
+
+    messages: list[FoundMessage]
+    first_offset: int | None
+    last_offset: int | None
+    """With `first_offset`, the topic's oldest and newest stored message; None if it has none."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredTopic:
+    """A topic that has or had stored messages."""
+
+    topic: str
+    last_offset: int
+    """The offset of its newest message, deleted or not."""
+
+
 class MessageStore:
     """Published messages in SQL. All methods block and may raise StoreUnavailableError."""
 
@@ -119,6 +138,38 @@ class MessageStore:
         merged = heapq.merge(*found, key=order, reverse=wanted.newest)
         rows = list(itertools.islice(merged, wanted.limit))
         return [_found(topics[row.topic_id], row) for row in (reversed(rows) if wanted.newest else rows)]
+
+    def page(self, wanted: MessageRange, max_bytes: int) -> TopicPage:
+        """Like `find` for one topic, but load only `max_bytes` of payloads and headers, or one larger message.
+
+        Raises:
+            TopicError: `wanted.filter` is not a valid topic name.
+        """
+        validate_topic(wanted.filter)
+        columns = MESSAGES.c
+        size = func.length(columns.payload) + func.length(columns.headers) + func.length(columns.client_id)
+        with self._database.reading() as connection:
+            ids = list(_topics(connection, wanted.filter))
+            sizes = connection.scalars(_range(wanted, ids).with_only_columns(size)).all()
+            fitting = sum(total <= max_bytes for total in itertools.accumulate(sizes))
+            rows = connection.execute(_range(replace(wanted, limit=max(fitting, 1)), ids)).all()
+            first, last = (  # two queries, because SQLite would scan the topic for both at once
+                connection.scalar(select(bound).where(columns.topic_id.in_(ids)))
+                for bound in (func.min(columns.topic_offset), func.max(columns.topic_offset))
+            )
+        return TopicPage([_found(wanted.filter, row) for row in sorted(rows, key=_offset_order)], first, last)
+
+    def topics(self, search: str, offset: int, limit: int) -> tuple[int, list[StoredTopic]]:
+        """The number of topics that contain `search`, in any case, and one page of them by name."""
+        if "\0" in search:  # no topic has it, and PostgreSQL rejects it
+            return 0, []
+        is_match = TOPICS.c.topic.icontains(search, autoescape=True)
+        # MySQL sorts by a prefix only, so the id keeps the pages of long names apart.
+        found = select(TOPICS).where(is_match).order_by(TOPICS.c.topic, TOPICS.c.id)
+        with self._database.reading() as connection:
+            total = connection.scalar(select(func.count()).where(is_match)) or 0
+            rows = connection.execute(found.offset(min(offset, total)).limit(limit))
+            return total, [StoredTopic(row.topic, row.last_offset) for row in rows]
 
     def last_offset(self, topic: str) -> int:
         """The offset of a topic's newest message, deleted or not; 0 where there was none."""

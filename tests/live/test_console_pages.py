@@ -56,7 +56,7 @@ def _lamp(client_id: str, gateway: MqttAddress) -> paho.Client:
 def test_every_page_loads_without_errors(
     browser: Browser, administration: Administration, lamps: list[str]
 ) -> None:
-    """The only expected error is the unconfigured statistics store."""
+    """The only expected errors are the unconfigured statistics and message stores."""
     visitor = Visitor(browser, administration.url)
     visitor.log_in(USER, PASSWORD)
     paths = [place.path for _, places in MENU for place in places]
@@ -66,7 +66,10 @@ def test_every_page_loads_without_errors(
         if path == "/clients":
             expect(visitor.row(lamps[0])).to_be_visible()
         for problem in visitor.page.locator(".notice-bad").all_inner_texts():
-            assert "SLUICEMQ_STATISTICS_STORE" in problem, (path, problem)
+            assert "SLUICEMQ_STATISTICS_STORE" in problem or "SLUICEMQ_MESSAGE_STORE" in problem, (
+                path,
+                problem,
+            )
     visitor.leave()
 
 

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import json
-from typing import Any
-
 from nicegui import ui
 
-from admin.console.dialogs import confirm_removal, show_dialog
+from admin.console.dialogs import confirm_removal
 from admin.console.fields import text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.pages.clients import client_cell
+from admin.console.pages.message_dialog import show_message
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import facts, page_head
+from admin.console.widgets import page_head
 from admin.formatting import ago, size, timestamp
 from contracts.wall_clock import epoch_ms
-
-_MAX_PAYLOAD_CHARS = 20_000
-"""Longer payloads are truncated for display."""
 
 
 @console_page("/retained", "Retained messages")
@@ -34,7 +29,8 @@ async def retained(view: View) -> None:
 
     async def read(row: Row) -> None:
         with view.showing_errors():
-            _show(await view.calls.get("/retained/message", topic=row["topic"]))
+            message = await view.calls.get("/retained/message", topic=row["topic"])
+            show_message(f"Retained message of {row['topic']}", message)
 
     def delete(row: Row) -> None:
         confirm_removal(
@@ -78,40 +74,3 @@ async def retained(view: View) -> None:
 
 def _published(row: Row) -> Cell:
     return Cell(ago(row["published_at_ms"], epoch_ms()), hint=timestamp(row["published_at_ms"]))
-
-
-def _show(message: dict[str, Any]) -> None:
-    def fill() -> None:
-        _payload(message["payload"])
-        facts(_properties(message))
-
-    show_dialog(f"Retained message of {message['topic']}", fill)
-
-
-def _payload(payload: dict[str, Any]) -> None:
-    if payload["is_json"]:
-        text = json.dumps(payload["json"], indent=2, ensure_ascii=False)
-    elif payload["text"] is not None:
-        text = payload["text"]
-    else:
-        ui.label("Binary payload, shown as Base64.").classes("soft")
-        text = payload["base64"]
-    with ui.element("pre").classes("payload").props("tabindex=0"):
-        ui.label(text[:_MAX_PAYLOAD_CHARS])
-    if len(text) > _MAX_PAYLOAD_CHARS:
-        ui.label(f"The first {_MAX_PAYLOAD_CHARS:,} characters of {len(text):,}.").classes("soft")
-
-
-def _properties(message: dict[str, Any]) -> list[tuple[str, Cell | str]]:
-    properties = message["properties"]
-    items: list[tuple[str, Cell | str]] = [
-        ("QoS", str(message["qos"])),
-        ("Size", size(message["size"])),
-        ("Published", timestamp(message["published_at_ms"])),
-        ("Publisher", client_cell(message["client_id"]) if message["client_id"] else ""),
-        ("Expires", timestamp(message["expires_at_ms"])),
-        ("Content type", properties["content_type"] or ""),
-        ("Response topic", Cell(properties["response_topic"] or "", mono=True)),
-        ("Correlation data", Cell(properties["correlation_data"] or "", mono=True)),
-    ]
-    return items + [(name, Cell(value)) for name, value in properties["user_properties"]]

@@ -23,6 +23,7 @@ from contracts.session_event import APPLICATION, NEVER, Subscription
 from contracts.state_record import FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
+from stores.messages import ArrivedMessage
 from tests.admin.api.cluster import FakeCluster
 from tests.admin.cluster.fakes import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, WEBHOOK, FakeParts
 
@@ -48,12 +49,18 @@ def fake_clients() -> FakeCluster:
     for number in range(3):
         payload = json.dumps({"on": True, "level": number}).encode()
         cluster.retain(PublishRecord(f"lamps/{number}/state", payload, f"lamp-{number:02}", "gw1", 1, True))
+    cluster.delay("lamps/hall/off", "1")
     return cluster
 
 
 def fake_parts(statistics: str) -> FakeParts:
-    """Component states and an hour of statistics."""
-    parts = FakeParts(SinkUrls(statistics=statistics))
+    """Component states, stored messages and an hour of statistics."""
+    parts = FakeParts(SinkUrls(messages=f"{statistics}.messages", statistics=statistics))
+    messages = [
+        ArrivedMessage(number, 1_764_410_000_000, "lamps/<i>&log", "lamp-00", 1, [], b"<b>%d</b>" % number)
+        for number in range(1, 121)
+    ]
+    parts.cluster.sinks.messages().write(0, None, 121, messages)
     parts.states.view = StateView()
     parts.kafka.known_groups["sluicemq-sessions"] = Group("sluicemq-sessions", "Stable", ["gw1"], {})
     store = StatisticsStore(statistics)

@@ -222,3 +222,33 @@ def test_a_drain_is_listed_in_the_audit_trail(visit: Visit) -> None:
     expect(visitor.row("gw1")).not_to_contain_text("Draining")
     visitor.go("/audit")
     expect(visitor.row("PUT /nodes/{node}/drain")).to_contain_text(re.compile('console.*rate=25.*node="gw1"'))
+
+
+def test_a_delayed_message_is_cancelled(visit: Visit) -> None:
+    visitor = visit(UserRole.OPERATOR, "/delayed")
+    visitor.button("Cancel: lamps/hall/off").click()
+    visitor.button("Do not publish").click()
+    expect(visitor.row("No delayed messages")).to_be_visible()
+
+
+def test_stored_messages_are_paged_by_offset_and_shown_as_text(visit: Visit) -> None:
+    visitor = visit(UserRole.VIEWER, "/stored-messages")
+    page = visitor.page
+
+    def shows(first, last):
+        expect(page.locator("td[data-label=Payload]")).to_have_text(
+            [f"<b>{n}</b>" for n in range(first, last + 1)]
+        )
+
+    page.get_by_role("link", name="lamps/<i>&log").click()
+    shows(71, 120)
+    visitor.wait_ready()
+    expect(visitor.button("Newer")).to_be_disabled()
+    for button, first, last in (("Older", 21, 70), ("Older", 1, 20), ("Newer", 21, 70), ("Newest", 71, 120)):
+        visitor.button(button).click()
+        shows(first, last)
+    page.get_by_label("From offset").fill("118")
+    visitor.button("Show").click()
+    shows(118, 120)
+    visitor.button("Read: 119").click()
+    expect(visitor.dialog()).to_contain_text("<b>119</b>")

@@ -5,12 +5,13 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
 from sluicemq.formats.errors import TopicError
 from stores import StalePositionError, StoreUrlError
-from stores.messages import ArrivedMessage, MessageRange, MessageStore
+from stores.messages import ArrivedMessage, MessageRange, MessageStore, TopicPage
 from tests.stores.servers import MARIADB, POSTGRESQL, StoreServer, running
 
 
@@ -147,3 +148,34 @@ def test_concurrent_partitions_can_write_the_same_topics(url: str) -> None:
 def test_an_invalid_url_is_rejected(bad: str) -> None:
     with pytest.raises(StoreUrlError):
         MessageStore(bad)
+
+
+@pytest.mark.parametrize("newest", [False, True])
+def test_pages_cover_a_topic_despite_gaps_and_large_messages(store: MessageStore, newest: bool) -> None:
+    messages = [replace(message(n, at_ms=n % 5), payload=bytes(n * n * 2)) for n in range(40)]
+    store.write(0, None, 41, [*messages, message(40, "a/c")])
+    store.drop_older(1)
+    wanted, seen = MessageRange("a/b", limit=4, newest=newest), []
+    while found := (page := store.page(wanted, 2_000)).messages:
+        assert len(found) == 1 or (len(found) <= 4 and sum(len(one.payload) for one in found) <= 2_000)
+        if newest:
+            seen, wanted = found + seen, replace(wanted, to_offset=found[0].offset)
+        else:
+            seen, wanted = seen + found, replace(wanted, from_offset=found[-1].offset + 1)
+    assert [one.offset for one in seen] == [n + 1 for n in range(40) if n % 5]
+    assert page == TopicPage([], 2, 40)
+    assert store.page(MessageRange("a/b", from_offset=(1 << 63) - 1), 1) == page
+    assert store.page(MessageRange("unknown"), 1) == TopicPage([], None, None)
+
+
+def test_topics_are_searched_literally_and_paged(store: MessageStore) -> None:
+    def names(search, offset=0, limit=10):
+        total, found = store.topics(search, offset, limit)
+        return total, [one.topic for one in found]
+
+    store.write(0, None, 4, [message(n, topic) for n, topic in enumerate(["c/X", "a/x", "b%", "d"])])
+    assert names("", 1, 2) == (4, ["b%", "c/X"])
+    assert names("/x") == (2, ["a/x", "c/X"])
+    assert names("%") == (1, ["b%"])
+    assert names("\0") == (0, [])
+    assert names("", 1 << 70) == (4, [])
