@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from identity.limits import NO_LIMITS, Limits
+
 
 class ClientType(StrEnum):
     """How a client's messages are kept; the names are those of `contracts.session_event`."""
@@ -52,6 +54,8 @@ class Success:
     """
     expires_at: float | None = None
     """When to disconnect the client, in epoch seconds; None for never."""
+    limits: Limits = NO_LIMITS
+    """Those of the stored credentials."""
 
 
 @dataclass(frozen=True, slots=True)

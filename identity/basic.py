@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from identity.answers import Answer, Failure, Skipped, Success
+from identity.answers import Answer, Failure, Skipped
 from identity.credentials import BasicCredentials
 from identity.passwords import is_password, verify_dummy_hash
 from identity.verified_passwords import VerifiedPasswords
@@ -49,7 +49,8 @@ class BasicProvider:
             password: From CONNECT, unmodified.
 
         Returns:
-            `Skipped` if the client has no credentials, `Failure` if the password is wrong or missing, else `Success`.
+            `Skipped` if the client has no credentials, `Failure` if the password is wrong or missing or its
+            credentials are disabled, else `Success`.
 
         Raises:
             DatabaseUnavailableError: The database is unavailable; the client must be rejected.
@@ -61,14 +62,8 @@ class BasicProvider:
             return Skipped("no basic credentials for this client id and user name")
         for credentials in candidates:
             if self._password_matches(revision, credentials.password_hash, password):
-                return Success(
-                    credentials.client_type,
-                    credentials.rules,
-                    f"basic:{credentials.name}",
-                    credentials.id,
-                    # Credentials with only a client id accept any user name, so it is unverified.
-                    username="" if credentials.username is None else None,
-                )
+                # Credentials with only a client id accept any user name, so it is unverified.
+                return credentials.answer("basic", "" if credentials.username is None else None)
         return Failure("no password was given" if password is None else "the password is wrong")
 
     def _password_matches(self, revision: int, password_hash: str | None, password: bytes | None) -> bool:

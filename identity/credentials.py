@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import ClassVar, Protocol
+from typing import Any, ClassVar, Protocol
 
-from identity.answers import NO_RULES, ClientType, Rules
+from identity.answers import NO_RULES, ClientType, Failure, Rules, Success
 from identity.errors import InvalidError
+from identity.limits import LABELS, NO_LIMITS, Limits, check_limits
 from identity.patterns import CLIENT_ID, USERNAME, check_pattern
 from identity.rules import check_rules, placeholders
 from identity.scram_names import prepared_name
@@ -41,6 +42,16 @@ class Described:
     """The primary key; None until stored."""
     revision: int = 0
     """The revision at which they were last written; all credentials share one counter."""
+    is_enabled: bool = True
+    """Disabled credentials still match their clients, so that no other credentials or provider accepts those."""
+    limits: Limits = NO_LIMITS
+
+    def answer(self, provider: str, username: str | None) -> Success | Failure:
+        """The result for a client that has proved these credentials; `username` is as in `Success`."""
+        if not self.is_enabled:
+            return Failure(f"the credentials {self.name!r} are disabled")
+        who = f"{provider}:{self.name}"
+        return Success(self.client_type, self.rules, who, self.id, username, limits=self.limits)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,6 +109,7 @@ def check_credentials(credentials: Credentials) -> None:
     """
     check_name(credentials.name, "credentials name", 255)
     check_rules(credentials.rules)
+    check_limits(credentials.limits)
     match credentials:
         case BasicCredentials() if is_anonymous(credentials):
             if credentials.password_hash is not None:
@@ -120,6 +132,21 @@ def check_credentials(credentials: Credentials) -> None:
                 raise InvalidError(f"SCRAM normalizes the user name to {prepared!r}: use that form")
             if not credentials.verifiers:
                 raise InvalidError(f"the credentials {credentials.name!r} need a password")
+
+
+def public_fields(one: Credentials) -> dict[str, Any]:
+    """All but the secrets, as JSON values with the names of the HTTP API."""
+    return {
+        "name": one.name,
+        "kind": one.kind,
+        "client_type": one.client_type,
+        **{name: getattr(one, name, None) for name in ("client_id", "username", "common_name")},
+        "is_pattern": isinstance(one, X509Credentials) and one.is_pattern,
+        "has_password": isinstance(one, ScramCredentials) or bool(getattr(one, "password_hash", None)),
+        "rules": {"publish": one.rules.publish, "subscribe": one.rules.subscribe},
+        "enabled": one.is_enabled,
+        "limits": {name: getattr(one.limits, name) for name in LABELS},
+    }
 
 
 def is_anonymous(credentials: Credentials) -> bool:

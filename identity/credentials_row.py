@@ -18,8 +18,13 @@ from identity.credentials import (
     ScramVerifier,
     X509Credentials,
 )
+from identity.limits import Limits
 from identity.models import CredentialsRow
 from identity.rule_mistakes import Verbatim
+
+# A gateway of an earlier release does not read the column `disabled`. With these values it still finds disabled
+# credentials, but accepts no password for them and allows them nothing.
+_LOCKED = {"password_hash": "!", "verifiers": "{}", "publish_rules": "[]", "subscribe_rules": "[]"}  # nosec B105
 
 
 def key_of(*values: str | bool | None) -> str:
@@ -50,24 +55,34 @@ def lookup_key(credentials: Credentials) -> str:
 
 def read(row: CredentialsRow | Row[Any]) -> Credentials:
     """Decode an ORM row, or a result row with the same columns."""
-    rules = Rules(_decode_patterns(row.publish_rules), _decode_patterns(row.subscribe_rules))
-    client_type = ClientType(row.client_type)
+    values = {column: getattr(row, column) for column in _LOCKED}
+    if row.disabled is not None:  # a value that an earlier release has written since is the newer one
+        saved = json.loads(row.disabled)
+        values |= {column: saved[column] for column, lock in _LOCKED.items() if values[column] == lock}
+    common: dict[str, Any] = {
+        "name": row.name,
+        "client_type": ClientType(row.client_type),
+        "rules": Rules(
+            _decode_patterns(values["publish_rules"]), _decode_patterns(values["subscribe_rules"])
+        ),
+        "id": row.id,
+        "revision": row.revision,
+        "is_enabled": row.disabled is None,
+        "limits": Limits(row.max_connections, row.publish_rate, row.max_subscriptions),
+    }
     match Kind(row.kind):
         case Kind.BASIC:
             return BasicCredentials(
-                name=row.name, client_type=client_type, rules=rules, id=row.id, revision=row.revision,
-                client_id=row.client_id, username=row.username, password_hash=row.password_hash,
-            )  # fmt: skip
+                **common,
+                client_id=row.client_id,
+                username=row.username,
+                password_hash=values["password_hash"],
+            )
         case Kind.X509:
-            return X509Credentials(
-                name=row.name, client_type=client_type, rules=rules, id=row.id, revision=row.revision,
-                common_name=row.common_name or "", is_pattern=row.is_pattern,
-            )  # fmt: skip
+            return X509Credentials(**common, common_name=row.common_name or "", is_pattern=row.is_pattern)
         case Kind.SCRAM:
-            return ScramCredentials(
-                name=row.name, client_type=client_type, rules=rules, id=row.id, revision=row.revision,
-                username=row.username or "", verifiers=decode_verifiers(row.verifiers or "{}"),
-            )  # fmt: skip
+            verifiers = decode_verifiers(values["verifiers"] or "{}")
+            return ScramCredentials(**common, username=row.username or "", verifiers=verifiers)
 
 
 def write(row: CredentialsRow, credentials: Credentials, revision: int) -> None:
@@ -77,9 +92,9 @@ def write(row: CredentialsRow, credentials: Credentials, revision: int) -> None:
 
 
 def columns(credentials: Credentials, revision: int) -> dict[str, Any]:
-    """The value of every column except the id. Columns of other kinds are null."""
+    """The value of every column except the id. Columns of other kinds are null, unless they are locked."""
     optional = ("client_id", "username", "password_hash", "common_name")
-    return {column: getattr(credentials, column, None) for column in optional} | {
+    values = {column: getattr(credentials, column, None) for column in optional} | {
         "name": credentials.name,
         "kind": credentials.kind,
         "lookup_key": lookup_key(credentials),
@@ -91,7 +106,14 @@ def columns(credentials: Credentials, revision: int) -> dict[str, Any]:
         "publish_rules": _encode_patterns(credentials.rules.publish),
         "subscribe_rules": _encode_patterns(credentials.rules.subscribe),
         "revision": revision,
+        "disabled": None,
+        "max_connections": credentials.limits.connections,
+        "publish_rate": credentials.limits.publish_rate,
+        "max_subscriptions": credentials.limits.subscriptions,
     }
+    if credentials.is_enabled:
+        return values
+    return {**values, **_LOCKED, "disabled": json.dumps({column: values[column] for column in _LOCKED})}
 
 
 def _encode_patterns(patterns: tuple[str, ...] | None) -> str | None:

@@ -53,6 +53,11 @@ class CredentialsRow(Model):
     """JSON list of patterns, as in `subscribe_rules`; null: everything is allowed."""
     subscribe_rules: Mapped[str | None]
     revision: Mapped[int]
+    disabled: Mapped[str | None]
+    """Null if enabled. Otherwise a JSON object with the values of the columns that `credentials_row` has locked."""
+    max_connections: Mapped[int | None]
+    publish_rate: Mapped[str | None]
+    max_subscriptions: Mapped[int | None]
 
 
 class UserRow(Model):

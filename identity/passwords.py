@@ -6,6 +6,7 @@ Deliberately slow, about 25 ms of CPU each: call it in a thread, never on the ev
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from functools import lru_cache
 
 import bcrypt
@@ -13,7 +14,7 @@ from argon2 import PasswordHasher
 from argon2.exceptions import InvalidHashError, VerificationError
 from scramp import ScramException, ScramMechanism
 
-from identity.credentials import ScramVerifier
+from identity.credentials import BasicCredentials, Credentials, ScramCredentials, ScramVerifier
 from identity.errors import InvalidError
 from identity.hash_formats import looks_like_hash
 from identity.mosquitto_hashes import MosquittoHash
@@ -119,6 +120,15 @@ def scram_verifiers(password: str, iterations: int = SCRAM_ITERATIONS) -> dict[s
             ) from None
         verifiers[mechanism] = ScramVerifier(iterations, salt, stored_key, server_key)
     return verifiers
+
+
+def with_password(credentials: Credentials, password: str) -> Credentials:
+    """Hash a new password into credentials; an empty one changes nothing. Blocking."""
+    if password and isinstance(credentials, BasicCredentials):
+        return replace(credentials, password_hash=hash_password(password.encode(errors="replace")))
+    if password and isinstance(credentials, ScramCredentials):
+        return replace(credentials, verifiers=scram_verifiers(password))
+    return credentials
 
 
 @lru_cache(maxsize=1)

@@ -6,7 +6,8 @@ Another broker's placeholder is rejected. Any other doubt is a warning, because 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from identity.errors import InvalidError
 from identity.filter_rules import DENY, FILTER, split_rule
@@ -24,6 +25,17 @@ _KEYWORD = re.compile(r"!|(?:topic|pattern|deny|read|write|readwrite)[\s:]", re.
 _QUOTES = tuple("\"'`\u2018\u2019\u201c\u201d")
 
 
+class Advice(NamedTuple):
+    """The remedies that depend on the format in which a rule was written."""
+
+    for_list: str = "give each filter separately (in a CSV cell, with ;)"
+    deny: str = DENY
+    for_placeholder: Callable[[str], str] = placeholder_hint
+
+
+_OWN_FORMAT = Advice()
+
+
 class Verbatim(str):
     """A rule whose placeholder-like text is literal: it is already stored, or its source says so.
 
@@ -39,12 +51,12 @@ def check_placeholders(rule: str) -> None:
         raise InvalidError(mistake)
 
 
-def rule_warnings(rule: str) -> Iterator[str]:
+def rule_warnings(rule: str, advice: Advice = _OWN_FORMAT) -> Iterator[str]:
     """One line for each likely mistake in a rule."""
     marker, text = split_rule(rule)
-    if mistake := _foreign_placeholder(text):
+    if mistake := _foreign_placeholder(text, advice):
         yield mistake
-    yield from _filter_warnings(marker, text) if marker else _pattern_warnings(text)
+    yield from _filter_warnings(marker, text, advice) if marker else _pattern_warnings(text)
 
 
 def wildcard_hint(pattern: str) -> str:
@@ -56,22 +68,22 @@ def wildcard_hint(pattern: str) -> str:
     )
 
 
-def _foreign_placeholder(text: str) -> str | None:
+def _foreign_placeholder(text: str, advice: Advice = _OWN_FORMAT) -> str | None:
     found = FOREIGN_PLACEHOLDER.search(text)
-    return found and f"{found[0]} in {text!r} is not a placeholder: {placeholder_hint(found[0])}"
+    return found and f"{found[0]} in {text!r} is not a placeholder: {advice.for_placeholder(found[0])}"
 
 
-def _filter_warnings(marker: str, filter: str) -> Iterator[str]:
+def _filter_warnings(marker: str, filter: str, advice: Advice) -> Iterator[str]:
     if filter != filter.strip() or not filter.isprintable():
         yield f"{filter!r} has a surrounding space or an invisible character, which a topic must have too: retype it"
     elif filter.startswith(_QUOTES) and filter.endswith(_QUOTES):
         yield f"{filter!r} matches only topics with these quotes: remove them"
     elif _KEYWORD.match(filter):
-        yield f"{filter!r} starts with a keyword that is read as part of the topic: remove it ({DENY} denies)"
+        yield f"{filter!r} starts with a keyword that is read as part of the topic: remove it ({advice.deny} denies)"
     elif _FOREIGN_WILDCARD.search(filter):
         yield f"{filter!r} is read as an MQTT filter, whose only wildcards are + and #: the rest must match literally"
     elif _FILTER_LIST.search(filter):
-        yield f"{filter!r} is read as one filter: if it is a list, give each filter separately (in a CSV cell, with ;)"
+        yield f"{filter!r} is read as one filter: if it is a list, {advice.for_list}"
     elif marker == DENY and filter.endswith("/"):
         yield f"{filter!r} denies only the topic that ends in /: write {filter + '#'!r} for those below it"
     elif filter.upper().startswith("$SYS") and not filter.startswith("$SYS"):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
 
@@ -10,6 +10,7 @@ from sqlalchemy import Select, bindparam, delete, exc, insert, select, update
 from sqlalchemy.orm import Session
 
 from identity.answers import Rules
+from identity.changes import record_change
 from identity.credentials import (
     BasicCredentials,
     Credentials,
@@ -17,11 +18,14 @@ from identity.credentials import (
     ScramCredentials,
     X509Credentials,
     check_credentials,
+    public_fields,
 )
 from identity.credentials_row import basic_key, columns, read, scram_key, write
 from identity.database import BATCH_ROWS, Database, Group, delete_rows
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
+from identity.limits import Limits
 from identity.models import CredentialsRow, RevisionRow
+from identity.passwords import with_password
 
 # Prebuilt and without the ORM: building the statement at each CONNECT would cost more than running it.
 _BASIC = (
@@ -128,13 +132,17 @@ class StoredCredentials:
         """
         check_credentials(credentials)
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
-            return _insert(session, credentials, revision)
+            added = _insert(session, credentials, revision)
+        _record_stored(None, added)
+        return added
 
-    def put(self, many: Iterable[Credentials], *, allow_no_password: bool = False) -> tuple[int, int]:
+    def put(
+        self, many: Iterable[Credentials], *, allow_no_password: bool = False, keep: Collection[str] = ()
+    ) -> tuple[int, int]:
         """Add or replace credentials by name, atomically; returns (added, replaced).
 
         Basic credentials without a password keep the stored one. If there is none, they would accept any password,
-        which requires `allow_no_password`.
+        which requires `allow_no_password`. The fields that `keep` names keep their stored values too.
 
         Raises:
             InvalidError: An entry is invalid.
@@ -143,12 +151,15 @@ class StoredCredentials:
         ready = list(many)
         for credentials in ready:
             check_credentials(credentials)
-        added = 0
+        changes = []
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             for credentials in ready:
                 row = session.scalars(_named(credentials.name)).one_or_none()
                 stored = None if row is None else read(row)
                 kept = _with_password_of(stored, credentials)
+                if stored is not None:
+                    kept = replace(kept, **{field: getattr(stored, field) for field in keep})
+                changes.append((stored, kept))
                 if (
                     isinstance(kept, BasicCredentials)
                     and kept.password_hash is None
@@ -157,14 +168,18 @@ class StoredCredentials:
                     raise InvalidError(f"the credentials {kept.name!r} have no password: give them one")
                 if row is None:
                     _insert(session, kept, revision)
-                    added += 1
                 else:
                     write(row, kept, revision)
                     _flush(session, kept.name)
+        for before, after in changes:
+            _record_stored(before, after)
+        added = sum(before is None for before, _ in changes)
         return added, len(ready) - added
 
     def put_if_unchanged(self, many: Iterable[Credentials], expected: Mapping[str, Credentials]) -> None:
         """Store validated credentials in bulk, all or none. `expected` is what the caller read earlier, by name.
+
+        The caller records the change for the audit trail.
 
         Raises:
             EntryExistsError: A change since then conflicts with them.
@@ -186,6 +201,7 @@ class StoredCredentials:
         with self._database.changing(Group.CREDENTIALS) as (session, _):
             if not delete_rows(session, delete(CredentialsRow).where(CredentialsRow.name == name)):
                 raise _not_found(name)
+        record_change(f"Removed the credentials {name}", name=name)
 
     def change_rules(self, changes: Mapping[str, Callable[[Rules], Rules]]) -> dict[str, Credentials]:
         """Atomically change the rules of the named credentials, and return the updated credentials.
@@ -194,17 +210,53 @@ class StoredCredentials:
             InvalidError: The new rules are invalid.
             EntryNotFoundError: A name is unknown.
         """
+        changed = self._change(changes, lambda one: replace(one, rules=changes[one.name](one.rules)))
+        for name, one in changed.items():
+            record_change(f"Changed the rules of the credentials {name}", name=name, rules=one.rules)
+        return changed
+
+    def change_limits(self, name: str, change: Callable[[Limits], Limits]) -> Credentials:
+        """Change only the limits. Raises as `change_rules`."""
+        changed = self._change([name], lambda one: replace(one, limits=change(one.limits)))[name]
+        record_change(f"Changed the limits of the credentials {name}", name=name, limits=changed.limits)
+        return changed
+
+    def set_enabled(self, name: str, is_enabled: bool) -> Credentials:
+        """Disable credentials, or enable them again. Raises `EntryNotFoundError`."""
+        changed = self._change([name], lambda one: replace(one, is_enabled=is_enabled))[name]
+        record_change(f"{'Enabled' if is_enabled else 'Disabled'} the credentials {name}", name=name)
+        return changed
+
+    def set_password(self, name: str, password: str) -> None:
+        """Change only the password of basic or SCRAM credentials. Raises as `change_rules`."""
+        if not password:
+            raise InvalidError("the password is empty: give it at least one character")
+        self._change([name], lambda one: with_password(one, password))
+        record_change(f"Changed the password of the credentials {name}", name=name)
+
+    def _change(
+        self, names: Iterable[str], change: Callable[[Credentials], Credentials]
+    ) -> dict[str, Credentials]:
         changed: dict[str, Credentials] = {}
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
-            for name, change in changes.items():
+            for name in names:
                 row = session.scalars(_named(name)).one_or_none()
                 if row is None:
                     raise _not_found(name)
-                stored = read(row)
-                changed[name] = replace(stored, rules=change(stored.rules), revision=revision)
+                changed[name] = replace(change(read(row)), revision=revision)
                 check_credentials(changed[name])
                 write(row, changed[name], revision)
         return changed
+
+
+def _record_stored(before: Credentials | None, after: Credentials) -> None:
+    summary = f"{'Replaced' if before else 'Added'} the credentials {after.name}"
+    secrets = ("password_hash", "verifiers")
+    if before and any(getattr(before, name, None) != getattr(after, name, None) for name in secrets):
+        summary += " and their password"
+    record_change(
+        summary, **{name: value for name, value in public_fields(after).items() if value is not None}
+    )
 
 
 def _named(name: str) -> Select[CredentialsRow]:

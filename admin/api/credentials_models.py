@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, SecretStr
+from pydantic import BaseModel, ConfigDict, Field, SecretStr, StrictInt
 
 from identity.answers import ClientType, Rules
-from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
+from identity.credentials import (
+    BasicCredentials,
+    Credentials,
+    ScramCredentials,
+    X509Credentials,
+    public_fields,
+)
+from identity.limits import Limits
 from identity.passwords import hash_password, scram_verifiers
 from identity.rules import syntax_warnings
 
@@ -33,12 +40,56 @@ class RulesModel(BaseModel):
         )
 
 
+class LimitsModel(BaseModel):
+    """The limits of credentials; where one is null, only the gateway's own settings apply."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    connections: StrictInt | None = None
+    """Client ids that may be connected with these credentials to each gateway."""
+    publish_rate: str | None = None
+    """Publishes of each client, as count:seconds, such as `10:1,300:60`."""
+    subscriptions: StrictInt | None = None
+    """Subscriptions of each client."""
+
+    def limits(self) -> Limits:
+        """Convert to the stored form."""
+        return Limits(self.connections, self.publish_rate, self.subscriptions)
+
+
+class EnabledModel(BaseModel):
+    """Whether credentials accept their clients."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    enabled: bool
+
+
 class _Given(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     name: str
     client_type: ClientType = ClientType.DEVICE
     rules: RulesModel = RulesModel()
+    enabled: bool | None = None
+    """If omitted, the stored state is kept, and new credentials are enabled."""
+    limits: LimitsModel | None = None
+    """If omitted, the stored limits are kept."""
+
+    def omitted(self) -> list[str]:
+        """The fields of stored credentials that keep their values."""
+        return [
+            name for name, value in (("is_enabled", self.enabled), ("limits", self.limits)) if value is None
+        ]
+
+    def _common(self) -> dict[str, Any]:
+        return {
+            "name": self.name,
+            "client_type": self.client_type,
+            "rules": self.rules.rules(),
+            "is_enabled": self.enabled is not False,
+            "limits": (self.limits or LimitsModel()).limits(),
+        }
 
 
 class GivenBasic(_Given):
@@ -56,10 +107,11 @@ class GivenBasic(_Given):
         """Convert to the stored form. Hashing a password blocks for about 25 ms."""
         password = self.password.get_secret_value() if self.password else None
         return BasicCredentials(
-            name=self.name, client_type=self.client_type, rules=self.rules.rules(),
-            client_id=self.client_id, username=self.username,
+            **self._common(),
+            client_id=self.client_id,
+            username=self.username,
             password_hash=None if password is None else hash_password(password.encode(errors="replace")),
-        )  # fmt: skip
+        )
 
 
 class GivenX509(_Given):
@@ -72,9 +124,10 @@ class GivenX509(_Given):
     def credentials(self) -> X509Credentials:
         """Convert to the stored form."""
         return X509Credentials(
-            name=self.name, client_type=self.client_type, rules=self.rules.rules(),
-            common_name=self.common_name, is_pattern=self.is_pattern,
-        )  # fmt: skip
+            **self._common(),
+            common_name=self.common_name,
+            is_pattern=self.is_pattern,
+        )
 
 
 class GivenScram(_Given):
@@ -87,9 +140,10 @@ class GivenScram(_Given):
     def credentials(self) -> ScramCredentials:
         """Convert to the stored form. Blocks for about 25 ms."""
         return ScramCredentials(
-            name=self.name, client_type=self.client_type, rules=self.rules.rules(),
-            username=self.username, verifiers=scram_verifiers(self.password.get_secret_value()),
-        )  # fmt: skip
+            **self._common(),
+            username=self.username,
+            verifiers=scram_verifiers(self.password.get_secret_value()),
+        )
 
 
 GivenCredentials = Annotated[GivenBasic | GivenX509 | GivenScram, Field(discriminator="kind")]
@@ -107,31 +161,15 @@ class CredentialsModel(BaseModel):
     is_pattern: bool = False
     has_password: bool
     rules: RulesModel
+    enabled: bool
+    limits: LimitsModel
     warnings: list[str]
     """RE2 patterns that look like MQTT filters."""
 
     @classmethod
     def of(cls, one: Credentials) -> CredentialsModel:
         """Convert stored credentials."""
-        rules = RulesModel(
-            publish=None if one.rules.publish is None else list(one.rules.publish),
-            subscribe=None if one.rules.subscribe is None else list(one.rules.subscribe),
-        )
-        shown = {"name": one.name, "kind": one.kind, "client_type": one.client_type, "rules": rules}
-        match one:
-            case BasicCredentials():
-                has_password = one.password_hash is not None
-                names = {"client_id": one.client_id, "username": one.username}
-            case X509Credentials():
-                has_password = False
-                names = {"common_name": one.common_name}
-                shown["is_pattern"] = one.is_pattern
-            case ScramCredentials():
-                has_password = True
-                names = {"username": one.username}
-        return cls.model_validate(
-            {**shown, **names, "has_password": has_password, "warnings": syntax_warnings(one.rules)}
-        )
+        return cls.model_validate(public_fields(one) | {"warnings": syntax_warnings(one.rules)})
 
     def contains(self, text: str) -> bool:
         """Whether any of the names contains `text`, ignoring case."""

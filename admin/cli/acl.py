@@ -165,6 +165,8 @@ def check(
     """Check whether an action is allowed, and show the matching rule; exit status 1 if it is denied."""
     with identity_database(database) as stored:
         one = stored.credentials.get(name)
+    if not one.is_enabled:
+        notify(f"Warning: {name} is disabled, so its clients cannot connect.")
     if client_id is None and isinstance(one, BasicCredentials):
         client_id = one.client_id
     if isinstance(one, BasicCredentials) and one.username is None:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 from rich.table import Table
 from rich.text import Text
 
 from admin.cli import credentials_files
-from admin.cli.cells import both_lists, plain, rules_fields
+from admin.cli.cells import both_lists, plain
 from admin.cli.console import notify, out
 from admin.cli.identity_database import DatabaseUrl, identity_database, plain_errors
 from admin.cli.listing import AsJson, Limit, Listing, Search
@@ -23,14 +23,17 @@ from identity.credentials import (
     ScramCredentials,
     X509Credentials,
     check_credentials,
+    public_fields,
     unproven_placeholders,
 )
 from identity.filter_rules import FILTER
+from identity.limits import with_typed_limits
 from identity.patterns import CLIENT_ID
 from identity.rules import syntax_warnings
 
 app = typer.Typer(
-    help="List, add, import, export and remove credentials of MQTT clients.", no_args_is_help=True
+    help="List, add, import, export, limit, disable and remove credentials of MQTT clients.",
+    no_args_is_help=True,
 )
 
 Name = Annotated[str, typer.Argument(help="Name of the credentials.")]
@@ -67,7 +70,7 @@ def list_credentials(
     listing = Listing(
         ("name", "kind", "type", "for", "publish", "subscribe"),
         _cells,
-        _fields,
+        public_fields,
         "No credentials exist yet: create some with `sluicemq credentials add NAME --username USER`.",
     )
     with identity_database(database) as stored:
@@ -88,6 +91,8 @@ def show(name: Name, database: DatabaseUrl) -> None:
     table.add_row("authentication", _authentication_method(one))
     table.add_row("publish", publish)
     table.add_row("subscribe", subscribe)
+    table.add_row("state", "enabled" if one.is_enabled else "disabled")
+    table.add_row("limits", "\n".join(one.limits.described()) or "none of their own")
     out.print(table)
     _warn_about_rules(one)
 
@@ -191,19 +196,52 @@ def add_scram(
 @app.command()
 def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = False) -> None:
     """Prompt for a new password. Connected clients stay connected."""
-    from identity.passwords import hash_password, scram_verifiers
-
     with identity_database(database) as stored:
         one = stored.credentials.get(name)
         if isinstance(one, X509Credentials):
             raise UsageError(f"{name} has no password: its clients authenticate with a certificate.")
-        given = read_password(from_stdin=password_stdin)
-        if isinstance(one, BasicCredentials):
-            one = replace(one, password_hash=hash_password(given.encode(errors="replace")))
-        else:
-            one = replace(one, verifiers=scram_verifiers(given))
-        stored.credentials.put([one])
+        stored.credentials.set_password(name, read_password(from_stdin=password_stdin))
     notify(f"Changed the password of {name}")
+
+
+@app.command()
+def disable(name: Name, database: DatabaseUrl) -> None:
+    """Disconnect and reject the clients of these credentials. Their password, rules and sessions are kept."""
+    with identity_database(database) as stored:
+        stored.credentials.set_enabled(name, False)
+    notify(f"Disabled {name}")
+
+
+@app.command()
+def enable(name: Name, database: DatabaseUrl) -> None:
+    """Accept the clients of disabled credentials again."""
+    with identity_database(database) as stored:
+        stored.credentials.set_enabled(name, True)
+    notify(f"Enabled {name}")
+
+
+@app.command("limit")
+def change_limits(
+    name: Name,
+    database: DatabaseUrl,
+    connections: Annotated[
+        str | None, typer.Option(metavar="N", help="Client ids that may be connected to each gateway.")
+    ] = None,
+    publish_rate: Annotated[
+        str | None,
+        typer.Option(metavar="RATE", help="Publishes of each client, as count:seconds, such as 10:1,300:60."),
+    ] = None,
+    subscriptions: Annotated[
+        str | None, typer.Option(metavar="N", help="Subscriptions of each client.")
+    ] = None,
+) -> None:
+    """Change the given limits, also for connected clients. The value `none` removes a limit."""
+    given = (connections, publish_rate, subscriptions)
+    if given == (None, None, None):
+        raise UsageError("Give --connections, --publish-rate or --subscriptions.")
+    with identity_database(database) as stored:
+        changed = stored.credentials.change_limits(name, lambda limits: with_typed_limits(limits, *given))
+    notify(f"Limits of {name}: {'; '.join(changed.limits.described()) or 'none of their own'}")
 
 
 app.command("import")(credentials_files.import_csv)
@@ -242,20 +280,8 @@ def _warn_about_rules(one: Credentials) -> None:
 
 
 def _cells(one: Credentials) -> tuple[Text, ...]:
-    return plain(one.name), plain(one.kind), plain(one.client_type), _identifiers(one), *both_lists(one.rules)
-
-
-def _fields(one: Credentials) -> dict[str, Any]:
-    """The same names as in the HTTP API."""
-    return {
-        "name": one.name,
-        "kind": one.kind,
-        "client_type": one.client_type,
-        **{name: getattr(one, name, None) for name in ("client_id", "username", "common_name")},
-        "is_pattern": isinstance(one, X509Credentials) and one.is_pattern,
-        "has_password": isinstance(one, ScramCredentials) or bool(getattr(one, "password_hash", None)),
-        "rules": rules_fields(one.rules),
-    }
+    name = plain(one.name) if one.is_enabled else plain(one.name).append(" (disabled)", "yellow")
+    return name, plain(one.kind), plain(one.client_type), _identifiers(one), *both_lists(one.rules)
 
 
 def _identifiers(one: Credentials) -> Text:

@@ -23,6 +23,7 @@ from admin.cli.imports import (
     print_report,
 )
 from admin.errors import AdminError
+from identity.changes import record_change
 
 
 def import_csv(
@@ -86,6 +87,11 @@ def export_csv(
     destination = _utf8_stdout() if file is None or file == Path("-") else _new_private_file(file)
     with identity_database(database) as stored, destination as output:
         count = write_credentials(stored.credentials.scan(), output, with_hashes=with_hashes)
+    record_change(
+        f"Exported {count:,} credentials{' with their password hashes' if with_hashes else ''}",
+        count=count,
+        with_hashes=with_hashes,
+    )
     notify(f"Exported {count}")
 
 

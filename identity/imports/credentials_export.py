@@ -23,6 +23,7 @@ _COLUMNS = (
     "Pub auth rule patterns",
     "Sub auth rule patterns",
 )
+_AFTER_HASH = ("Enabled", "Max connections", "Publish rate", "Max subscriptions")
 
 
 def export_credentials(credentials: Iterable[Credentials], *, with_hashes: bool = False) -> str:
@@ -40,7 +41,7 @@ def write_credentials(
     It contains no secret unless `with_hashes` is set. `output` must not translate line endings.
     """
     columns = (*_COLUMNS, "Password hash") if with_hashes else _COLUMNS
-    writer = csv.DictWriter(output, columns, extrasaction="ignore", quoting=csv.QUOTE_ALL)
+    writer = csv.DictWriter(output, (*columns, *_AFTER_HASH), extrasaction="ignore", quoting=csv.QUOTE_ALL)
     writer.writeheader()
     count = 0
     for one in credentials:
@@ -50,7 +51,15 @@ def write_credentials(
 
 
 def _row(one: Credentials) -> dict[str, str]:
-    cells: dict[str, str | None] = {"Name": one.name, "Kind": one.kind, "Client type": one.client_type}
+    cells: dict[str, str | None] = {
+        "Name": one.name,
+        "Kind": one.kind,
+        "Client type": one.client_type,
+        "Enabled": str(one.is_enabled).lower(),
+        "Max connections": str(one.limits.connections or ""),
+        "Publish rate": one.limits.publish_rate,
+        "Max subscriptions": str(one.limits.subscriptions or ""),
+    }
     match one:
         case BasicCredentials():
             cells |= {

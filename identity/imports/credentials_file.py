@@ -20,18 +20,21 @@ from identity.credentials import (
 from identity.credentials_row import decode_verifiers
 from identity.errors import InvalidError
 from identity.filter_rules import FILTER
-from identity.hash_formats import looks_like_hash
-from identity.imports.credentials_import import CredentialsImport, Hashing, with_password
+from identity.hash_formats import looks_like_hash, without_label
+from identity.imports.credentials_import import CredentialsImport, Hashing
 from identity.imports.csv_rows import Lines, Row, at_line, lines_of, one_of, read_rows, yes_or_no
 from identity.imports.disk_collections import DiskList
 from identity.imports.import_report import ImportReport
 from identity.imports.spreadsheet_cells import unescape_cell
-from identity.passwords import SCRAM_MECHANISMS, check_hash
+from identity.limits import NO_LIMITS, with_typed_limits
+from identity.passwords import SCRAM_MECHANISMS, check_hash, with_password
+from identity.rules import syntax_warnings
 from identity.stored_credentials import StoredCredentials
 
 UNRESTRICTED = "*"
 """A patterns cell that allows everything. It is invalid RE2, so it cannot be a pattern."""
 
+_LIMIT_COLUMNS = ("max_connections", "publish_rate", "max_subscriptions")
 _COLUMNS = (
     "name",
     "kind",
@@ -46,6 +49,8 @@ _COLUMNS = (
     "subscribe_filters",
     "pub_auth_rule_patterns",
     "sub_auth_rule_patterns",
+    "enabled",
+    *_LIMIT_COLUMNS,
     "description",
 )
 _UNUSED_COLUMNS = {
@@ -82,6 +87,7 @@ def import_credentials(
         with at_line(number):
             credentials = _merge(row, batch.stored.get(unescape_cell(row["name"])))
             batch.add(number, credentials, row.get("password", ""))
+        batch.report.warnings += (f"line {number}: {text}" for text in syntax_warnings(credentials.rules))
         batch.report.warnings += (
             f"line {number}: {credentials.kind} credentials ignore the {column.replace('_', ' ')}"
             for column in _UNUSED_COLUMNS[credentials.kind]
@@ -108,8 +114,12 @@ def read_credentials(lines: Iterable[str]) -> list[Credentials]:
 def _merge(row: Row, stored: Credentials | None) -> Credentials:
     client_type = row.get("client_type") or (stored.client_type if stored else ClientType.DEVICE)
     rules = stored.rules if stored else NO_RULES
+    was_enabled = stored is None or stored.is_enabled
+    limits = (unescape_cell(row[column]) if column in row else None for column in _LIMIT_COLUMNS)
     return replace(
         _authentication(row, stored),
+        is_enabled=yes_or_no(row["enabled"], "enabled") if row.get("enabled") else was_enabled,
+        limits=with_typed_limits(stored.limits if stored else NO_LIMITS, *limits),
         client_type=one_of(ClientType, client_type, "client type"),
         rules=Rules(
             _rules(row.get("pub_auth_rule_patterns"), row.get("publish_filters"), rules.publish),
@@ -124,7 +134,7 @@ def _authentication(row: Row, stored: Credentials | None) -> Credentials:
     def value(column: str) -> str:
         return unescape_cell(row[column]) if column in row else getattr(stored, column, None) or ""
 
-    name, password_hash = value("name"), row.get("password_hash")
+    name, password_hash = value("name"), without_label(row.get("password_hash", ""))
     if password_hash and row.get("password"):
         raise InvalidError("the row has both a password and a password hash: empty one of them")
     if looks_like_hash(row.get("password", "")):

@@ -16,8 +16,8 @@ from identity.credentials_row import lookup_key
 from identity.errors import EntryExistsError, InvalidError
 from identity.imports.disk_collections import DiskDict
 from identity.imports.import_report import ImportReport, widened_credentials
-from identity.passwords import hash_password, scram_verifiers
-from identity.rules import Action, patterns_of, syntax_warnings
+from identity.passwords import scram_verifiers, with_password
+from identity.rules import Action, patterns_of
 from identity.stored_credentials import StoredCredentials
 
 _PASSWORDS_PER_THREAD = 25  # in a batch: about a second between progress reports
@@ -65,8 +65,10 @@ class CredentialsImport:
             self.stored[one.name] = one
             self._owners[lookup_key(one)] = one.name
 
-    def add(self, line: int, credentials: Credentials, password: str | None = None) -> None:
-        """Validate one entry; `password` is its new password, if any.
+    def add(
+        self, line: int, credentials: Credentials, password: str | None = None, *, file: str = ""
+    ) -> None:
+        """Validate one entry; `password` is its new password, if any, and `file` names one of several files.
 
         Raises:
             InvalidError: It is invalid or repeats a name.
@@ -86,9 +88,9 @@ class CredentialsImport:
         self._entries[name] = credentials
         if password:
             self._passwords[name] = self._cipher.encrypt(password.encode())
-        self.report.warnings += (f"line {line}: {text}" for text in syntax_warnings(credentials.rules))
+        place = f"{file} line {line}".lstrip()
         if before is not None and (changes := "; ".join(widened_credentials(before, credentials))):
-            self.report.widened.append(f"line {line}: {name!r} {changes}")
+            self.report.widened.append(f"{place}: {name!r} {changes}")
 
     def finish(self, *, dry_run: bool) -> ImportReport:
         """Store all entries in one transaction, unless this is a dry run.
@@ -102,6 +104,7 @@ class CredentialsImport:
         if not dry_run:
             self._hash_passwords()
             self._repository.put_if_unchanged(self._entries.values(), self.stored)
+            self.report.record(f"Imported {len(self._entries):,} credentials", self._entries)
         return self.report
 
     def _hash_passwords(self) -> None:
@@ -143,12 +146,3 @@ class CredentialsImport:
 
 def _is_open(credentials: Credentials) -> bool:
     return isinstance(credentials, BasicCredentials) and credentials.password_hash is None
-
-
-def with_password(credentials: Credentials, password: str) -> Credentials:
-    """Hash a new password into credentials; an empty one changes nothing. Blocking."""
-    if password and isinstance(credentials, BasicCredentials):
-        return replace(credentials, password_hash=hash_password(password.encode()))
-    if password and isinstance(credentials, ScramCredentials):
-        return replace(credentials, verifiers=scram_verifiers(password))
-    return credentials

@@ -1,9 +1,10 @@
-"""Reads CSV as people and spreadsheets save it. Errors never quote a cell, which may hold a misplaced password."""
+"""Reads CSV as people and spreadsheets save it. Errors never quote a data cell, which may hold a misplaced password."""
 
 from __future__ import annotations
 
 import csv
 import re
+import shlex
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum
@@ -25,6 +26,7 @@ Row = dict[str, str]
 """Cells by column. A column that the file lacks is absent; a cell that a short row lacks is empty."""
 
 _HEADER_SEARCH_LINES = 20
+_MAX_SHOWN_NAME = 80
 _FREE_TEXT = ("description", "reason")
 _SEPARATORS = ",;\t|"
 _CODE_FENCE = re.compile("`{3,}|~{3,}")
@@ -160,9 +162,14 @@ def _find_header(
         if position in skipped:
             continue
         if name and name not in known:
+            # With one known name, the line could be data, and this cell a password.
+            is_header = _fold(required) in names and (len(known.keys() & names) > 1 or name.isalpha())
+            cell = cells[position - 1].strip()
+            is_shown = is_header and cell.isprintable() and len(cell) <= _MAX_SHOWN_NAME
+            what, argument = (repr(cell), shlex.quote(cell)) if is_shown else ("it", "NAME")
             raise InvalidError(
-                f"line {number}: column {position} is unknown: remove it, skip it with --ignore-column NAME, "
-                f"or use one of {listed}"
+                f"line {number}: column {position} is unknown: remove {what}, skip it with "
+                f"--ignore-column {argument}, or use one of {listed}"
             )
         if name and names.count(name) > 1:
             raise InvalidError(f"line {number}: the column {known[name]!r} appears twice: remove one")

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from itertools import islice
 
+from configuration.rates import parse_windows
 from identity.answers import Rules
+from identity.changes import record_change
 from identity.credentials import Credentials
 from identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
 from identity.imports.disk_collections import DiskList
+from identity.limits import LABELS, Limits
 from identity.rules import EVERYTHING, Action, patterns_of
 from sluicemq.formats.topics import covers
 
+_AUDITED_ITEMS = 100
 _CLIENT_FIELDS = {
     "client_id": "client id",
     "username": "user name",
@@ -31,9 +36,23 @@ class ImportReport:
     warnings: DiskList[str] = field(default_factory=DiskList)
     """One line for each thing that was accepted but may be a mistake."""
 
+    def record(self, summary: str, names: Iterable[str]) -> None:
+        """Add a stored import to the audit trail, with its counts and the first items of each list."""
+        record_change(
+            summary,
+            added=self.added,
+            replaced=self.replaced,
+            names=list(islice(names, _AUDITED_ITEMS)),
+            widened_count=len(self.widened),
+            widened=self.widened[:_AUDITED_ITEMS],
+            warnings=self.warnings[-_AUDITED_ITEMS:],  # the last ones count the unrestricted credentials
+        )
+
 
 def widened_credentials(before: Credentials, after: Credentials) -> Iterator[str]:
     """Describe each change that accepts other clients or allows them more."""
+    if after.is_enabled and not before.is_enabled:
+        yield "is enabled again"
     if before.kind != after.kind:
         yield f"changes from {before.kind} to {after.kind} authentication"
     if before.client_type != after.client_type:
@@ -45,6 +64,26 @@ def widened_credentials(before: Credentials, after: Credentials) -> Iterator[str
         elif old not in (None, new):
             yield f"changes its {label} from {old!r} to {new!r}"
     yield from widened_rules(before.rules, after.rules)
+    yield from _widened_limits(before.limits, after.limits)
+
+
+def _widened_limits(before: Limits, after: Limits) -> Iterator[str]:
+    for name, label in LABELS.items():
+        old, new = getattr(before, name), getattr(after, name)
+        if old is None:
+            continue
+        if new is None:
+            yield f"loses its limit on {label}"
+        elif _is_faster(new, old) if isinstance(new, str) else new > old:
+            yield f"raises its limit on {label} from {old} to {new}"
+
+
+def _is_faster(rate: str, other: str) -> bool:
+    """Whether a window of `other` has none in `rate` that is at least as strict."""
+    return not all(
+        any(new.count <= old.count and new.step >= old.step for new in parse_windows(rate))
+        for old in parse_windows(other)
+    )
 
 
 def widened_rules(before: Rules, after: Rules) -> Iterator[str]:

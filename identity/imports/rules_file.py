@@ -61,6 +61,7 @@ def import_rules(
     report.replaced = len(added)
     if not dry_run:
         repository.put_if_unchanged(changed.values(), stored)
+        report.record(f"Imported rules for {report.replaced:,} credentials", changed)
     return report
 
 

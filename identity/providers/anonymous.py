@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Protocol
 
-from identity.answers import Answer, Failure, Skipped, Success
+from identity.answers import Answer, Failure, Skipped
 from identity.attempt import ConnectAttempt
 from identity.credentials import ANONYMOUS, Credentials, is_anonymous
 from identity.errors import DatabaseUnavailableError, EntryNotFoundError
@@ -39,7 +39,7 @@ class AnonymousProvider:
             return Failure(str(error), is_temporary=True)
         if not is_anonymous(found):
             return Skipped(f"the credentials {ANONYMOUS!r} are for a particular client")
-        return Success(found.client_type, found.rules, f"{self.name}:{found.name}", found.id, username="")
+        return found.answer(self.name, "")
 
     async def close(self) -> None:
         """There is nothing to release."""

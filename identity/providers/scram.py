@@ -15,7 +15,7 @@ from typing import Any
 from scramp import ScramException, ScramMechanism
 from typing_extensions import override
 
-from identity.answers import Answer, Failure, Skipped, Success
+from identity.answers import Answer, Failure, Skipped
 from identity.attempt import ConnectAttempt
 from identity.chain import EnhancedProvider
 from identity.conversation import Challenge, Proven
@@ -139,14 +139,8 @@ class ScramConversation:
         if credentials is None:
             # Unreachable without a preimage of the dummy verifier's random key.
             return self._fail("the user is unknown")
-        success = Success(
-            credentials.client_type,
-            credentials.rules,
-            f"scram:{credentials.name}",
-            credentials_id=credentials.id,
-            username=self._username,
-        )
-        return Proven(success, final.encode())
+        answer = credentials.answer(self._provider.name, self._username)
+        return self._fail(answer.reason) if isinstance(answer, Failure) else Proven(answer, final.encode())
 
     def _fail(self, reason: str) -> Failure:
         self._server = None

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from identity.answers import Answer, Failure, Skipped, Success
+from identity.answers import Answer, Failure, Skipped
 from identity.attempt import ConnectAttempt
 from identity.credentials import X509Credentials, X509Lookup
 from identity.errors import DatabaseUnavailableError, InvalidError
@@ -87,13 +87,7 @@ class X509Provider:
             )
         if self._client_id_is_name and attempt.client_id != names.own:
             return Failure(f"the client id must equal the certificate's common name {names.own!r}")
-        return Success(
-            credentials.client_type,
-            credentials.rules,
-            f"x509:{credentials.name}",
-            credentials_id=credentials.id,
-            username=names.own or "",  # the CONNECT user name is unverified
-        )
+        return credentials.answer(self.name, names.own or "")  # the CONNECT user name is unverified
 
     async def _current(self) -> _CredentialsIndex:
         known = self._known

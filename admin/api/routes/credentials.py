@@ -9,7 +9,14 @@ from fastapi import APIRouter, Body, Query, Response
 from pydantic import BaseModel
 
 from admin.api.caller import AppServices, Operator, Viewer
-from admin.api.credentials_models import CredentialsModel, GivenBasic, GivenCredentials, RulesModel
+from admin.api.credentials_models import (
+    CredentialsModel,
+    EnabledModel,
+    GivenBasic,
+    GivenCredentials,
+    LimitsModel,
+    RulesModel,
+)
 from admin.api.paging import Limit, Offset, Page, Search, page
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
@@ -132,7 +139,7 @@ def put_credentials(
     if given.name != name:
         raise InvalidError(f"the name in the body, {given.name!r}, must match the name in the path, {name!r}")
     allow_no_password = isinstance(given, GivenBasic) and given.no_password
-    services.credentials.put([given.credentials()], allow_no_password=allow_no_password)
+    services.credentials.put([given.credentials()], allow_no_password=allow_no_password, keep=given.omitted())
     return CredentialsModel.of(services.credentials.get(name))
 
 
@@ -141,6 +148,18 @@ def put_rules(name: PathName, given: RulesModel, _: Operator, services: AppServi
     """Replace the rules of credentials. They apply to connected clients within about two seconds."""
     changed = services.credentials.change_rules({name: lambda _: given.rules()})
     return CredentialsModel.of(changed[name])
+
+
+@router.put("/credentials/{name}/enabled")
+def put_enabled(name: PathName, given: EnabledModel, _: Operator, services: AppServices) -> CredentialsModel:
+    """Disable credentials, which disconnects their clients within about two seconds, or enable them again."""
+    return CredentialsModel.of(services.credentials.set_enabled(name, given.enabled))
+
+
+@router.put("/credentials/{name}/limits")
+def put_limits(name: PathName, given: LimitsModel, _: Operator, services: AppServices) -> CredentialsModel:
+    """Replace the limits of credentials. They apply to connected clients within about two seconds."""
+    return CredentialsModel.of(services.credentials.change_limits(name, lambda _: given.limits()))
 
 
 @router.delete("/credentials/{name}", status_code=HTTPStatus.NO_CONTENT)

@@ -6,16 +6,23 @@ from nicegui import ui
 
 from admin.api.app import PREFIX
 from admin.api.path_names import encode_name
-from admin.console.dialogs import confirm_removal, form_dialog
+from admin.console.dialogs import confirm, confirm_removal, form_dialog
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.pages.credentials_form import CredentialsForm
 from admin.console.pages.credentials_import import ImportForm, Report, show_findings
+from admin.console.pages.credentials_limits import open_limits
 from admin.console.rule_text import rules_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
+from identity.limits import Limits
 
 _KINDS = {"basic": "Basic", "x509": "X.509", "scram": "SCRAM"}
+_DISABLE = (
+    "Disable",
+    "Their clients are disconnected and rejected. The password, rules and sessions are kept.",
+)
+_ENABLE = ("Enable", "Their clients can connect again.")
 
 
 @console_page("/credentials", "Credentials")
@@ -23,7 +30,7 @@ async def credentials(view: View) -> None:
     """All credentials."""
     buttons = page_head(
         "Credentials",
-        "Client credentials and their authorization rules. Rule changes apply within two seconds.",
+        "Client credentials with their rules and limits, which apply to connected clients within two seconds.",
     )
 
     findings = ui.element("div").classes("notices")
@@ -53,7 +60,22 @@ async def credentials(view: View) -> None:
             listing.refresh,
         )
 
-    acting = (Action("Change", edit), Action("Remove", remove, danger=True)) if view.may_change else ()
+    def switch(row: Row) -> None:
+        async def act() -> None:
+            path = f"/credentials/{encode_name(row['name'])}/enabled"
+            await view.calls.send("PUT", path, {"enabled": not row["enabled"]})
+            await listing.refresh()
+
+        verb, consequence = _DISABLE if row["enabled"] else _ENABLE
+        confirm(f"{verb} {row['name']}?", consequence, verb, act, is_destructive=row["enabled"])
+
+    actions = (
+        Action("Change", edit),
+        Action("Limits", lambda row: open_limits(view, row, listing.refresh)),
+        Action("Disable", switch, applies=lambda row: row["enabled"]),
+        Action("Enable", switch, applies=lambda row: not row["enabled"]),
+        Action("Remove", remove, danger=True),
+    )
     with buttons:
         ui.button("Export").props(f'outline no-caps download=credentials.csv href="{PREFIX}/credentials.csv"')
         if view.may_change:
@@ -72,12 +94,18 @@ async def credentials(view: View) -> None:
             Column("Type", lambda row: row["client_type"].capitalize()),
             Column("May publish to", lambda row: rules_cell(row["rules"]["publish"])),
             Column("May subscribe to", lambda row: rules_cell(row["rules"]["subscribe"])),
+            Column("State", _state),
         ),
-        acting,
+        actions if view.may_change else (),
         empty="There are no credentials yet.",
         search="Search by name, client ID or user name",
     )
     await listing.refresh()
+
+
+def _state(row: Row) -> Cell:
+    text, tone = ("Enabled", "good") if row["enabled"] else ("Disabled", "warn")
+    return Cell(text, tone=tone, note="\n".join(Limits(**row["limits"]).described()) or None, multiline=True)
 
 
 def _recognised(row: Row) -> Cell:

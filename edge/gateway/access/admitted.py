@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable, Iterator
 
+from edge.gateway.access.credential_limits import CredentialLimits
 from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
@@ -21,6 +22,7 @@ class Admitted:
         """`drop_denied` ends the subscriptions that a connection's permissions no longer allow."""
         self.needs_recheck = False
         """Whether a connection was accepted on data that may have changed since it was read."""
+        self.limits = CredentialLimits()
         self._drop_denied = drop_denied
         self._identities: dict[Connection, Identity] = {}
         self._timers: dict[Connection, asyncio.TimerHandle] = {}
@@ -35,6 +37,7 @@ class Admitted:
 
     def add(self, connection: Connection, identity: Identity) -> None:
         """Record an authentication or re-authentication."""
+        self.limits.apply(connection, identity, self._identities.get(connection))
         self._identities[connection] = identity
         self._forget_timer(connection)
         permissions = connection.permissions = identity.permissions
@@ -58,7 +61,8 @@ class Admitted:
 
     def remove(self, connection: Connection) -> None:
         """Forget a connection."""
-        self._identities.pop(connection, None)
+        if (identity := self._identities.pop(connection, None)) is not None:
+            self.limits.release(connection, identity)
         self._forget_timer(connection)
 
     def end(self, connection: Connection, reason: ReasonCode) -> None:

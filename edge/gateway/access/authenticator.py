@@ -146,7 +146,6 @@ class Authenticator:
         if connection in self._overtaken:
             connection.reject(ReasonCode.SESSION_TAKEN_OVER)
             return
-        self._overtake(connection)
         self._accept(connection, event, attempt, answer, is_stale=revision != self.revision)
 
     async def _wait_for_earlier(self, connection: Connection) -> None:
@@ -184,6 +183,11 @@ class Authenticator:
         is_stale: bool,
     ) -> None:
         identity = identity_of(attempt, success)
+        if not self._entry.admitted.limits.has_room(identity):
+            why = f"{success.who}: the limit on connections ({success.limits.connections}) is reached"
+            self._reject(connection, attempt, ReasonCode.QUOTA_EXCEEDED, why)
+            return
+        self._overtake(connection)
         if event.packet.properties.authentication_method is not None:
             identity.conversed = attempt
         connection.client_type = ClientType(success.client_type).value

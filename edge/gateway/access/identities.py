@@ -7,12 +7,13 @@ from dataclasses import dataclass, field
 from edge.mqtt.reason_codes import ReasonCode
 from identity.answers import Failure, Rules, Success
 from identity.attempt import ConnectAttempt
+from identity.limits import NO_LIMITS, Limits
 from identity.rules import Permissions
 
 
 @dataclass(slots=True)
 class Identity:
-    """Kept while the connection lasts; a change of its credentials changes `rules`."""
+    """Kept while the connection lasts; a change of its credentials changes `rules` and `limits`."""
 
     client_id: str
     username: str | None
@@ -28,6 +29,7 @@ class Identity:
     """Seconds since 1970."""
     conversed: ConnectAttempt | None = field(default=None, repr=False)
     """Its CONNECT, kept for re-authentication if it named a method."""
+    limits: Limits = NO_LIMITS
 
     @property
     def permissions(self) -> Permissions | None:
@@ -48,6 +50,7 @@ def identity_of(attempt: ConnectAttempt, success: Success) -> Identity:
         success.username,
         success.credentials_id,
         success.expires_at,
+        limits=success.limits,
     )
 
 

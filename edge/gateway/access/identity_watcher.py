@@ -183,19 +183,30 @@ class IdentityWatcher:
         if found.credentials is not None:
             for connection, identity in self._admitted:
                 self._refresh(connection, identity, found.credentials, asked)
+            self._end_surplus(found.credentials)
+
+    def _end_surplus(self, found: Mapping[int, Credentials]) -> None:
+        for id, credentials in found.items():
+            if (limit := credentials.limits.connections) is not None:
+                for connection in self._admitted.limits.above(id, limit):
+                    self._admitted.end(connection, ReasonCode.QUOTA_EXCEEDED)
 
     def _refresh(
         self, connection: Connection, identity: Identity, found: Mapping[int, Credentials], asked: set[int]
     ) -> None:
         id = identity.credentials_id
-        if id is None:
+        if id is None or self._admitted.get(connection) is None:
             return
         if id not in asked:  # accepted meanwhile
             self._admitted.needs_recheck = True
-        elif id not in found:
+        elif id not in found or not found[id].is_enabled:
             self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
         elif found[id].rules != identity.rules:
-            self._admitted.change(connection, replace(identity, rules=found[id].rules))
+            self._admitted.change(
+                connection, replace(identity, rules=found[id].rules, limits=found[id].limits)
+            )
+        elif found[id].limits != identity.limits:
+            self._admitted.add(connection, replace(identity, limits=found[id].limits))
 
 
 def _is_blocked(blocked: BlockList, who: Identity) -> bool:

@@ -41,6 +41,7 @@ class ClientState:
     __slots__ = (
         "authentication_data",
         "client_id",
+        "client_rate",
         "client_type",
         "credentials",
         "feed",
@@ -62,6 +63,7 @@ class ClientState:
         "own_rate",
         "permissions",
         "settled",
+        "total_rate",
         "unconfirmed",
         "user_name",
         "wants_more",
@@ -96,6 +98,10 @@ class ClientState:
         """The publish limit of its credentials, which replaces the node's limit per client."""
         self.max_subscriptions: int | None = None
         """The limit of its credentials, which replaces the node's."""
+        self.client_rate: RateLimit | None = None
+        """The node's limit on each client's publishes."""
+        self.total_rate: RateLimit | None = None
+        """The limit that all clients of the node share."""
         self.outflow: DeliveryLimit | None = None
         """The limit on its deliveries, if any."""
         self.authentication_data: bytes | None = None
@@ -120,3 +126,7 @@ class ClientState:
         """Called when none of its publishes waits for Kafka any more."""
         self.wants_more: Callable[[], None] | None = None
         """Called when the in-flight window or the write buffer may have room again."""
+
+    def combine_rates(self) -> None:
+        """Update `incoming` after one of its parts has changed."""
+        self.incoming = tuple(filter(None, (self.own_rate or self.client_rate, self.total_rate)))

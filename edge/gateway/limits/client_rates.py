@@ -6,10 +6,11 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from configuration.rates import Window
 from contracts.session_event import DEVICE
 from edge.gateway.limits.keyed_rates import KeyedRates
 from edge.gateway.limits.outflow import Outflow
-from edge.gateway.limits.rate import Rate, Window
+from edge.gateway.limits.rate import Rate
 from edge.gateway.limits.settings import LimitSettings
 
 if TYPE_CHECKING:
@@ -32,9 +33,10 @@ class ClientRates:
         now = self._loop.time()
         total = self._total
         client_id = connection.client_id
-        connection.incoming = () if total is None else (total,)
+        connection.total_rate = total
         if self._incoming is not None:
-            connection.incoming = (self._incoming.of(client_id, now), *connection.incoming)
+            connection.client_rate = self._incoming.of(client_id, now)
+        connection.combine_rates()
         rates: tuple[Rate, ...] = ()
         if self._outgoing is not None:
             rates = (self._outgoing.of(client_id, now),)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Sequence
 
+from configuration.rates import Window
 from edge.gateway.limits.keyed_rates import KeyedRates
-from edge.gateway.limits.rate import Rate, Window
+from edge.gateway.limits.rate import Rate
 
 _NETWORK = 64  # bits of an IPv6 address that identify a subscriber; a host can choose the rest
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from weakref import WeakValueDictionary
 
-from edge.gateway.limits.rate import Rate, Window
+from configuration.rates import Window
+from edge.gateway.limits.rate import Rate
 
 
 class KeyedRates:

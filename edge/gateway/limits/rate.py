@@ -5,42 +5,12 @@ Each window stores only the time at which its bucket is full again (the generic 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
-from dataclasses import dataclass
 
+from configuration.rates import Window
 from edge.gateway.connections.rate_limits import RateLimit
 
-_FORM = re.compile(r"(\d{1,9}):(\d{1,9})", re.ASCII)
 _GRAIN = 1e-6  # seconds of tolerance for rounding errors
-
-
-@dataclass(frozen=True, slots=True)
-class Window:
-    """A bucket of `count` tokens that refills in `seconds`."""
-
-    count: int
-    seconds: int
-
-    @property
-    def step(self) -> float:
-        """Seconds to refill one token."""
-        return self.seconds / self.count
-
-
-def parse_windows(text: str) -> tuple[Window, ...]:
-    """Parse `count:seconds,count:seconds`; an empty string has no windows.
-
-    Raises:
-        ValueError: It is malformed.
-    """
-    windows = []
-    for part in filter(None, (part.strip() for part in text.split(","))):
-        found = _FORM.fullmatch(part)
-        if found is None or not all(int(number) for number in found.groups()):
-            raise ValueError(f"{part!r} is not a valid rate: write count:seconds, such as 10:1,300:60")
-        windows.append(Window(int(found[1]), int(found[2])))
-    return tuple(windows)
 
 
 class Rate:

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 
 from pydantic import field_validator
 
+from configuration.rates import Window, parse_windows
 from configuration.sections.limits import LimitSection
 from contracts.session_event import NEVER
 from edge.gateway.limits.connection_rates import ConnectionRates
-from edge.gateway.limits.rate import Window, parse_windows
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 

@@ -43,6 +43,23 @@ GRANT_TIMEOUT = 30.0
 _GRANT_ROUND_TRIPS = 20  # by which a slow Kafka extends that
 _STALLED = 3.0  # seconds without progress after which a remote link counts as stalled
 _SWEEP = 1.0  # seconds between checks of the waiting CONNECTs
+# A rejected login, a takeover, a timeout or a shutdown also has a failing code, but breaks no rule of MQTT.
+_VIOLATIONS = frozenset(
+    {
+        ReasonCode.MALFORMED_PACKET,
+        ReasonCode.PROTOCOL_ERROR,
+        ReasonCode.UNSUPPORTED_PROTOCOL_VERSION,
+        ReasonCode.CLIENT_IDENTIFIER_NOT_VALID,
+        ReasonCode.TOPIC_FILTER_INVALID,
+        ReasonCode.TOPIC_NAME_INVALID,
+        ReasonCode.RECEIVE_MAXIMUM_EXCEEDED,
+        ReasonCode.TOPIC_ALIAS_INVALID,
+        ReasonCode.PACKET_TOO_LARGE,
+        ReasonCode.PAYLOAD_FORMAT_INVALID,
+        ReasonCode.RETAIN_NOT_SUPPORTED,
+        ReasonCode.QOS_NOT_SUPPORTED,
+    }
+)
 
 
 class Spooling(Protocol):
@@ -113,7 +130,7 @@ class Clients:
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
         """Release the session once the connection's writes are durable."""
-        if event.reason_code is not None and event.reason_code >= 0x80:
+        if event.reason_code in _VIOLATIONS:
             self._counters.protocol_errors += 1
         handle = connection.handle
         if handle is None:

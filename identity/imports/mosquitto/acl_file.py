@@ -17,15 +17,18 @@ from identity.credentials import ANONYMOUS
 from identity.errors import InvalidError
 from identity.filter_rules import DENY, FILTER, PLACEHOLDER, WITHHOLD, check_filter, split_rule
 from identity.imports.csv_rows import Lines
-from identity.imports.disk_collections import DiskDict
+from identity.imports.disk_collections import DiskDict, DiskList
 from identity.imports.mosquitto.lines import read_lines
 from identity.patterns import CLIENT_ID, USERNAME
-from identity.rule_mistakes import Verbatim
+from identity.rule_mistakes import Advice, Verbatim, rule_warnings
 from identity.rules import MAX_PATTERNS
 from sluicemq.formats.topics import covers, overlaps
 
 _ACCESS = ("read", "write", "readwrite", "deny")
 _PLACEHOLDERS = {"%c": CLIENT_ID, "%u": USERNAME}
+_ADVICE = Advice(
+    "give each filter its own line", "`topic deny`", lambda _: "write %u or %c in a `pattern` line"
+)
 
 
 class _Entry(NamedTuple):
@@ -60,8 +63,15 @@ class AclFile:
         self._user, self._current = "", _Section(1)  # the empty name stands for anonymous clients
         self._sections: DiskDict[_Section] = DiskDict()
         self._patterns: list[_Entry] = []
+        self.warnings: DiskList[str] = DiskList()
+        """Likely mistakes, each with its line."""
         read_lines(text, "ACL file", self._read_line)
         self._sections[self._user] = self._current
+
+    @property
+    def anonymous_line(self) -> int:
+        """The first line that concerns anonymous clients."""
+        return min((entry.line for entry in self._sections[""].entries + self._patterns), default=1)
 
     def users(self) -> Iterator[tuple[str, int]]:
         """Each user, with the number of its first line."""
@@ -98,13 +108,18 @@ class AclFile:
                 self._sections[self._user] = self._current
                 self._user, self._current = name, self._sections.get(name, _Section(number))
             case "pattern", [text]:
-                self._patterns.append(_entry(number, text, is_pattern=True))
+                self._patterns.append(self._checked_entry(number, text, is_pattern=True))
             case "topic", [text]:
-                self._current.entries.append(_entry(number, text, is_pattern=False))
+                self._current.entries.append(self._checked_entry(number, text, is_pattern=False))
             case _:
                 raise InvalidError(
                     "expected `user NAME`, `topic [ACCESS] FILTER` or `pattern [ACCESS] FILTER`"
                 )
+
+    def _checked_entry(self, number: int, text: str, *, is_pattern: bool) -> _Entry:
+        entry = _entry(number, text, is_pattern=is_pattern)
+        self.warnings += (f"ACL file line {number}: {one}" for one in rule_warnings(entry.rule, _ADVICE))
+        return entry
 
 
 def _entry(number: int, text: str, *, is_pattern: bool) -> _Entry:

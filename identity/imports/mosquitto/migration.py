@@ -10,9 +10,10 @@ from identity.answers import Rules
 from identity.credentials import ANONYMOUS, BasicCredentials, Credentials, X509Credentials, is_anonymous
 from identity.errors import EntryExistsError, InvalidError
 from identity.filter_rules import FILTER
+from identity.hash_formats import without_label
 from identity.imports.credentials_import import CredentialsImport
 from identity.imports.csv_rows import Lines
-from identity.imports.disk_collections import DiskDict
+from identity.imports.disk_collections import DiskDict, DiskList
 from identity.imports.import_report import ImportReport
 from identity.imports.mosquitto.acl_file import AclFile
 from identity.imports.mosquitto.lines import read_lines
@@ -22,6 +23,7 @@ from identity.rules import placeholders
 from identity.stored_credentials import StoredCredentials
 from sluicemq.formats.topics import stays_within_level
 
+_MAX_NAMED = 10
 _SUBJECT = re.compile(r"(?:\A|,)CN=")
 
 
@@ -37,22 +39,45 @@ def import_mosquitto(
     acl_file = None if acl is None else AclFile(acl)
     without_password = DiskDict(acl_file.users() if acl_file else ())
     batch = CredentialsImport(repository, allow_no_password=True)  # for anonymous clients
+    without_rights: DiskList[str] = DiskList()
+
+    def rules_of(acl_file: AclFile, name: str) -> Rules:
+        rules = _rules(acl_file, name)
+        if not _allows_something(rules):
+            without_rights.append(name)
+        return rules
 
     def read_user(number: int, line: str) -> None:
         user = _user(line, batch.stored)
-        batch.add(number, replace(user, rules=_rules(acl_file, user.name)) if acl_file else user)
+        batch.add(
+            number,
+            replace(user, rules=rules_of(acl_file, user.name)) if acl_file else user,
+            file="password file",
+        )
         without_password.pop(user.name, None)
 
     read_lines(passwords, "password file", read_user)
     if acl_file:
+        batch.report.warnings += acl_file.warnings
         certificates = {one.common_name: one for one in repository.x509() if not one.is_pattern}
         for name, number in without_password.items():
             try:
-                _add_without_password(batch, number, name, _rules(acl_file, name), certificates.get(name))
+                _add_without_password(batch, number, name, rules_of(acl_file, name), certificates.get(name))
             except (InvalidError, EntryExistsError) as error:
                 raise type(error)(f"ACL file line {number}: {error}") from None
-        _add_anonymous(batch, acl_file.rules(None))
+        _add_anonymous(batch, acl_file.anonymous_line, acl_file.rules(None))
+    if count := len(without_rights):
+        names = ", ".join(map(repr, without_rights[:_MAX_NAMED]))
+        more = f" and {count - _MAX_NAMED:,} more" if count > _MAX_NAMED else ""
+        batch.report.warnings.append(
+            f"the ACL file leaves {names}{more} without rights to publish or receive: add `user` and `topic` "
+            "lines, or omit --acl if Mosquitto has no acl_file"
+        )
     return batch.finish(dry_run=dry_run)
+
+
+def _allows_something(rules: Rules) -> bool:
+    return any(rule.startswith(FILTER) for rule in (*(rules.publish or ()), *(rules.subscribe or ())))
 
 
 def _rules(acl_file: AclFile, name: str) -> Rules:
@@ -64,6 +89,7 @@ def _rules(acl_file: AclFile, name: str) -> Rules:
 
 def _user(line: str, stored: Mapping[str, Credentials]) -> BasicCredentials:
     name, _, password_hash = map(str.strip, line.partition(":"))
+    password_hash = without_label(password_hash)
     if not password_hash.startswith("$"):
         raise InvalidError("expected USER:HASH (hash a plain-text file with `mosquitto_passwd -U`)")
     check_hash(password_hash)
@@ -89,12 +115,12 @@ def _add_without_password(
                 f"ACL file line {line}: {name!r} is not in the password file, so its rules go to a client "
                 "certificate with that common name: enable the provider x509, or remove the user if it is obsolete"
             )
-    batch.add(line, replace(user, rules=rules))
+    batch.add(line, replace(user, rules=rules), file="ACL file")
 
 
-def _add_anonymous(batch: CredentialsImport, rules: Rules) -> None:
+def _add_anonymous(batch: CredentialsImport, line: int, rules: Rules) -> None:
     stored = batch.stored.get(ANONYMOUS)
-    if any(rule.startswith(FILTER) for rule in (*(rules.publish or ()), *(rules.subscribe or ()))):
+    if _allows_something(rules):
         if stored is not None and not is_anonymous(stored):
             raise _taken(ANONYMOUS)
         batch.report.warnings.append(
@@ -103,7 +129,7 @@ def _add_anonymous(batch: CredentialsImport, rules: Rules) -> None:
         )
     elif stored is None or not is_anonymous(stored):
         return
-    batch.add(1, replace(stored or BasicCredentials(name=ANONYMOUS), rules=rules))
+    batch.add(line, replace(stored or BasicCredentials(name=ANONYMOUS), rules=rules), file="ACL file")
 
 
 def _taken(name: str) -> EntryExistsError:

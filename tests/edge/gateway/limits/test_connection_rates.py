@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from configuration.rates import Window
 from edge.gateway.limits.connection_rates import ConnectionRates, origin_of
-from edge.gateway.limits.rate import Window
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from edge.gateway.limits.rate import Rate, Window, parse_windows, take
+from configuration.rates import Window, parse_windows
+from edge.gateway.limits.rate import Rate, take
 
 
 def test_rates_are_parsed() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
+from configuration.rates import Window
 from contracts.session_event import NEVER
-from edge.gateway.limits.rate import Window
 from edge.gateway.limits.settings import ExpiryLimits
 from edge.gateway.settings.config import GatewayConfig
 
