@@ -9,8 +9,12 @@ from typing import Any, cast
 def peer_chain(connection: ssl.SSLObject | ssl.SSLSocket | None) -> tuple[bytes, ...]:
     """The peer's verified chain in DER, leaf first; unverified extra certificates are omitted.
 
-    A resumed TLS 1.2 session yields only the leaf. The chain is empty without TLS or a client certificate.
+    The chain is empty without TLS or a client certificate.
     """
+    # Set by `edge.gateway.listeners.client_chains`. OpenSSL has only the leaf of a resumed session.
+    checked: tuple[bytes, ...] | None = getattr(connection, "checked_chain", None)
+    if checked is not None:
+        return checked
     own = connection.getpeercert(binary_form=True) if connection else None
     if connection is None or own is None:
         return ()

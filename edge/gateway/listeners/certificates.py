@@ -6,18 +6,27 @@ Invalid files never replace valid ones, so writing the certificate before its ke
 from __future__ import annotations
 
 import logging
+import math
 import ssl
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from pydantic import SecretStr
 
 from configuration.sections.listeners import ClientAuth
 from edge.gateway.errors import CertificateFilesError
-from edge.gateway.listeners.expiry import earliest_expiry
+from edge.gateway.listeners.validity import Validity
+
+if TYPE_CHECKING:
+    from cryptography.x509 import Certificate
 
 log = logging.getLogger(__name__)
+
+_Validities = Mapping[str, Sequence[Validity]]
+"""By the names of `CertificateFiles.public`."""
 
 
 @dataclass(frozen=True)
@@ -61,33 +70,104 @@ class Certificates:
         self._seen = self._fingerprint()
         self.context = _read(listener, files)
         """For new connections."""
-        self.expiries = _expiries(files)
-        """Of `CertificateFiles.public`, in Unix time."""
+        self._validities = _inspect(listener, files, self.context)
+        self._retry_at = math.inf
+        self._warn_of_problems()
+
+    @property
+    def expiries(self) -> dict[str, float]:
+        """Of `CertificateFiles.public`, in Unix time. What cannot be used counts as expired."""
+        now = time.time()
+        found = {
+            name: min((one.expires_at(now) for one in validities), default=math.inf)
+            for name, validities in self._validities.items()
+        }
+        return {name: at for name, at in found.items() if at < math.inf}
 
     def reload(self) -> bool:
         """Reload the files, log the outcome, and return whether they are in use."""
-        self._seen = self._fingerprint()
+        self._seen, self._retry_at = self._fingerprint(), math.inf
         try:
-            self.context = _read(self._listener, self._files)
+            context = _read(self._listener, self._files)
+            validities = _inspect(self._listener, self._files, context)
+            self._check_no_worse(validities)
         except CertificateFilesError as error:
-            log.warning("Keeping the previous certificate: %s", error)
+            log.warning("Keeping the previous certificate files: %s", error)
             return False
-        self.expiries = _expiries(self._files)
+        before, after = ({one.what for one in each.get("crl", ())} for each in (self._validities, validities))
+        for what in sorted(before - after):
+            log.warning(
+                "The %s listener no longer has %s, and rejects that CA's clients", self._listener, what
+            )
+        self.context, self._validities = context, validities
         log.info("the %s listener has a new certificate", self._listener)
+        self._warn_of_problems()
         return True
 
     def reload_if_changed(self) -> bool:
-        """Reload the files if they have changed since the last attempt."""
-        return self._fingerprint() != self._seen and self.reload()
+        """Reload the files if they have changed since the last attempt, or that attempt may now succeed."""
+        return (self._fingerprint() != self._seen or time.time() >= self._retry_at) and self.reload()
+
+    def _check_no_worse(self, validities: _Validities) -> None:
+        """What is unusable already may stay so, or one CA's old list would hold up every other change."""
+        now = time.time()
+        for name, new in validities.items():
+            old = self._validities[name]
+            usable = {one.what for one in old} - {one.what for one in old if one.problem(now)}
+            unusable = [one for one in new if one.problem(now)]
+            for one in unusable:
+                if one.what in usable or (usable and len(unusable) == len(new)):
+                    ends = (each.expires_at(now) for each in old if each.what in usable)
+                    self._retry_at = min(one.next_start(now), *ends)
+                    raise CertificateFilesError(self._problem(name, one, now))
+
+    def _warn_of_problems(self) -> None:
+        now = time.time()
+        for name, validities in self._validities.items():
+            for one in validities:
+                if one.problem(now):
+                    log.warning("%s", self._problem(name, one, now))
+
+    def _problem(self, name: str, one: Validity, now: float) -> str:
+        return f"In the {self._listener} listener's file {self._files.public[name]}, {one.problem(now)}."
 
     def _fingerprint(self) -> list[tuple[int, ...] | None]:
         """A fingerprint of the files' state."""
         return [_state(path) for path in self._files.paths]
 
 
-def _expiries(files: CertificateFiles) -> dict[str, float]:
-    found = {name: earliest_expiry(path) for name, path in files.public.items()}
-    return {name: seconds for name, seconds in found.items() if seconds is not None}
+def _inspect(listener: str, files: CertificateFiles, context: ssl.SSLContext) -> _Validities:
+    """Check what OpenSSL has loaded without checking, and have the context do so for clients' chains."""
+    # Only nodes with TLS pay for loading `cryptography`.
+    from edge.gateway.listeners.client_chains import ClientChains
+    from edge.gateway.listeners.pem_files import certificates_in, lists_in
+    from edge.gateway.listeners.revocations import Revocations
+
+    paths = files.public
+    try:
+        found = {"certificate": _by_subject(certificates_in(files.certificate))}
+        if "client_ca" not in paths:
+            return found
+        authorities, lists = certificates_in(paths["client_ca"]), lists_in(paths["client_ca"])
+        if lists and "crl" not in paths:
+            log.warning(
+                "Ignoring the revocation lists in %s: move them to the file of SLUICEMQ_SSL_CLIENT_CRL",
+                paths["client_ca"],
+            )
+        lists = lists + lists_in(paths["crl"]) if "crl" in paths else []  # OpenSSL has those of both files
+        revocations = Revocations(lists, authorities, time.time())
+        ClientChains(authorities, revocations).install(context)
+        return found | {"client_ca": _by_subject(authorities), "crl": revocations.validities}
+    except (OSError, ValueError) as error:
+        raise CertificateFilesError(f"The {listener} listener cannot use its files: {error}.") from error
+
+
+def _by_subject(certificates: Iterable[Certificate]) -> list[Validity]:
+    periods: dict[str, list[tuple[float, float]]] = {}
+    for one in certificates:
+        period = one.not_valid_before_utc.timestamp(), one.not_valid_after_utc.timestamp()
+        periods.setdefault(f"the certificate {one.subject.rfc4514_string()!r}", []).append(period)
+    return [Validity(what, found) for what, found in periods.items()]
 
 
 def _state(path: Path) -> tuple[int, ...] | None:
@@ -134,7 +214,7 @@ def _request_client_certificates(listener: str, context: ssl.SSLContext, files: 
         _check_revocations(listener, context, files.revocations)
     is_optional = files.client_auth is ClientAuth.OPTIONAL
     context.verify_mode = ssl.CERT_OPTIONAL if is_optional else ssl.CERT_REQUIRED
-    # A resumed session has the client's certificate without its chain.
+    # `ClientChains` can vouch only for the sessions in OpenSSL's own cache.
     context.num_tickets = 0
     context.options |= ssl.OP_NO_TICKET
 

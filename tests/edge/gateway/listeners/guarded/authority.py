@@ -56,15 +56,23 @@ class Authority:
             name, issuer=self.own, is_server=is_server, password=password, days=days, hosts=hosts
         )
 
-    def revocation_list(self, *revoked: Issued, days: int = 1) -> bytes:
-        """In PEM; `days` says how long it is current from now on."""
+    def revocation_list(
+        self,
+        *revoked: Issued,
+        days: float = 1,
+        since: float = -10,
+        extension: x509.ExtensionType | None = None,
+    ) -> bytes:
+        """In PEM; it is current from `since` until `days`, both in days from now."""
         now = datetime.datetime.now(datetime.UTC)
         entries = [
             x509.RevokedCertificateBuilder(one.x509.serial_number, now - _DAY).build() for one in revoked
         ]
         builder = x509.CertificateRevocationListBuilder(
-            self.own.x509.subject, now - 10 * _DAY, now + days * _DAY, revoked_certificates=entries
+            self.own.x509.subject, now + since * _DAY, now + days * _DAY, revoked_certificates=entries
         )
+        if extension is not None:
+            builder = builder.add_extension(extension, critical=True)
         return builder.sign(self.own.private_key, _SHA256).public_bytes(serialization.Encoding.PEM)
 
     def _issue(

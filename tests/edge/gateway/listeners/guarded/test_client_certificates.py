@@ -74,10 +74,10 @@ async def test_certificates_outside_the_verified_chain_are_ignored(
     assert await shown(required, context) == (device.der, authority.own.der)
 
 
-async def test_a_resumed_session_shows_its_own_certificate(
+async def test_a_resumed_session_shows_its_whole_chain(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
-    """A TLS 1.2 session resumed by id keeps the client's certificate, but not its chain."""
+    """Otherwise credentials that name a CA would not match it, and another provider might accept it."""
     device = authority.issue("device")
     context = client_context(authority, device)
     context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -101,7 +101,7 @@ async def test_a_resumed_session_shows_its_own_certificate(
         fake_gateway.arrived = lambda connection: seen.append(connection.certificates)
         await within(asyncio.to_thread(visit, session))
         await within(fake_gateway.ends.get())
-        assert seen == [(device.der,)]
+        assert seen == [(device.der, authority.own.der)]
 
 
 @pytest.mark.parametrize("signalled", [False, True])

@@ -31,6 +31,10 @@ async def test_a_client_needs_a_current_list_that_does_not_name_it(authority, re
     assert await accepted(authority.revocation_list(stolen) + factory.revocation_list()) == [good, other]
     assert await accepted(authority.revocation_list()) == [good, stolen]
     assert await accepted(authority.revocation_list(days=-1) + factory.revocation_list()) == [other]
+    assert await accepted(authority.revocation_list(factory.own) + factory.revocation_list()) == [
+        good,
+        stolen,
+    ]
 
 
 async def test_a_new_list_applies_without_a_restart(authority, revoking, crl):
@@ -62,8 +66,13 @@ async def test_the_metric_follows_the_files_in_use(authority, revoking, crl):
         start = authority.own.x509.not_valid_after_utc.timestamp() - 86_400
         return {tuple(one.labels.values()): round((one.value - start) / 86_400) for one in family.samples}
 
+    other = Authority(crl.parent / "other", "other", above=authority)
     own = authority.issue("renewed", is_server=True, days=30)
-    crl.write_bytes(authority.revocation_list(days=7) + authority.revocation_list(days=3))
+    crl.write_bytes(
+        authority.revocation_list(days=-1)
+        + authority.revocation_list(days=3, since=-2)
+        + other.revocation_list(days=7)
+    )
     async with open_listeners(**revoking | {"tls_certificate": own.certificate, "tls_key": own.key}) as (
         _,
         listeners,

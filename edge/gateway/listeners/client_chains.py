@@ -1,0 +1,127 @@
+"""The checks of a client's certificate chain that OpenSSL omits. They are the last step of its handshake.
+
+OpenSSL checks intermediate CAs for revocation only if every CA has a list. It checks nothing when a TLS 1.2 client
+resumes a session by its id, and Python cannot turn that off.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import ssl
+import time
+from collections import OrderedDict
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import lru_cache
+from typing import NamedTuple, cast
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from edge.gateway.connections.peer_chain import peer_chain
+from edge.gateway.listeners.pem_files import UNREADABLE
+from edge.gateway.listeners.revocations import Revocations
+
+_REMEMBERED_SECONDS = 7_260  # OpenSSL resumes a session for two hours
+_REMEMBERED_CLIENTS = 100_000  # about 30 MiB; OpenSSL keeps 20,480 sessions
+_CACHED_CHAINS = 256
+
+
+class _Issuers(NamedTuple):
+    """The CAs above a client's certificate, nearest first."""
+
+    der: tuple[bytes, ...]
+    certificates: Sequence[x509.Certificate]
+
+
+class ClientChains:
+    """The verified chains of one TLS context."""
+
+    def __init__(self, authorities: Sequence[x509.Certificate], revocations: Revocations) -> None:
+        self._authorities, self._revocations = authorities, revocations
+        self._verified: OrderedDict[bytes, tuple[float, _Issuers]] = OrderedDict()
+        self._issuers = lru_cache(_CACHED_CHAINS)(self._completed)
+        names = {one.subject for one in authorities}
+        self._lacks_a_root = any(one.issuer not in names for one in authorities)
+
+    def install(self, context: ssl.SSLContext) -> None:
+        """Check each handshake of the context, and give `peer_chain` the whole chain."""
+        check = self._check
+
+        class CheckedConnection(ssl.SSLObject):
+            def do_handshake(self) -> None:
+                super().do_handshake()
+                self.checked_chain = check(self)
+
+        context.sslobject_class = CheckedConnection
+        if self._lacks_a_root:
+            context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+
+    def _check(self, connection: ssl.SSLObject) -> tuple[bytes, ...]:
+        chain, now = peer_chain(connection), time.time()
+        if not chain:
+            return ()
+        key = hashlib.sha256(chain[0]).digest()
+        issuers = (
+            self._resumed(connection, key, now) if connection.session_reused else self._issuers(chain[1:])
+        )
+        for one in issuers.certificates:
+            if self._revocations.is_revoked(one, now):
+                raise _rejected(f"the CA {one.subject.rfc4514_string()!r} is revoked")
+            if one.not_valid_after_utc.timestamp() < now:
+                raise _rejected(f"the CA {one.subject.rfc4514_string()!r} has expired")
+        if not connection.session_reused and connection.version() == "TLSv1.2":
+            self._remember(key, issuers, now)
+        return (chain[0], *issuers.der)
+
+    def _resumed(self, connection: ssl.SSLObject, key: bytes, now: float) -> _Issuers:
+        if key not in self._verified:
+            raise _rejected("the resumed session's certificate has no verified chain")
+        verified_at, issuers = self._verified[key]
+        if ssl.cert_time_to_seconds(cast(dict[str, str], connection.getpeercert())["notAfter"]) < now:
+            raise _rejected("the resumed session's certificate has expired")
+        direct = issuers.certificates[:1]
+        if any(self._revocations.unchanged_until(one.subject, verified_at) <= now for one in direct):
+            raise _rejected("the resumed session's revocation list is out of date")
+        return issuers
+
+    def _remember(self, key: bytes, issuers: _Issuers, now: float) -> None:
+        verified = self._verified
+        verified[key] = now, issuers
+        verified.move_to_end(key)
+        while (
+            len(verified) > _REMEMBERED_CLIENTS
+            or next(iter(verified.values()))[0] < now - _REMEMBERED_SECONDS
+        ):
+            verified.popitem(last=False)
+
+    def _completed(self, der: tuple[bytes, ...]) -> _Issuers:
+        certificates = []
+        for position, one in enumerate(der, 1):
+            try:
+                certificate = x509.load_der_x509_certificate(one)
+                _ = certificate.issuer, certificate.subject  # these are parsed on first use
+            except UNREADABLE:
+                if position < len(der) and self._revocations.validities:
+                    raise _rejected("an intermediate CA's certificate cannot be read") from None
+            else:
+                certificates.append(certificate)
+        # With partial chains, OpenSSL stops at the first trusted CA, but credentials and lists may name those above it.
+        while self._lacks_a_root and certificates and (above := self._above(certificates)):
+            certificates.append(above)
+            der += (above.public_bytes(Encoding.DER),)
+        return _Issuers(der, certificates)
+
+    def _above(self, chain: Sequence[x509.Certificate]) -> x509.Certificate | None:
+        names = {one.subject for one in chain}
+        for one in sorted(self._authorities, key=lambda one: one.not_valid_after_utc, reverse=True):
+            if one.subject not in names:
+                with suppress(ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+                    chain[-1].verify_directly_issued_by(one)
+                    return one
+        return None
+
+
+def _rejected(reason: str) -> ssl.SSLError:
+    return ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, f"certificate verify failed: {reason}")
