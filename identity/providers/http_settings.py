@@ -37,7 +37,9 @@ class HttpSettings(HttpSection):
         try:
             headers = json.loads(secret.get_secret_value())
         except (ValueError, RecursionError) as error:
-            raise ValueError(f"the headers must be a JSON object ({describe_json_error(error)})") from None
+            raise ValueError(
+                f"the headers must be a JSON object of single-line strings ({describe_json_error(error)})"
+            ) from None
         if not isinstance(headers, dict) or not all(
             isinstance(text, str) and text.isprintable() for pair in headers.items() for text in pair
         ):

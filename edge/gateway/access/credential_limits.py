@@ -34,6 +34,8 @@ class CredentialLimits:
 
     def apply(self, connection: Connection, identity: Identity, before: Identity | None) -> None:
         """Count a connection and set its limits; `before` is the identity that it had."""
+        if before is None and identity.credentials_id is None:
+            return
         if before is None or before.credentials_id != identity.credentials_id:
             if before is not None:
                 self.release(connection, before)

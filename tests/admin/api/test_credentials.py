@@ -150,3 +150,23 @@ def test_an_export_has_no_secrets_and_imports_unchanged(admin):
     assert "argon2" not in exported.text
     assert admin.post("/credentials/import", content=exported.content).json()["replaced"] == 1
     assert admin.get("/credentials").json()["items"] == [created]
+
+
+def test_the_state_and_limits_change_only_when_they_are_given(admin):
+    limits = {"connections": 2, "publish_rate": "10:1", "subscriptions": None}
+    assert admin.post("/credentials", json=SENSORS).json()["enabled"]
+    admin.put("/credentials/sensors/enabled", json={"enabled": False})
+    admin.put("/credentials/sensors/limits", json=limits)
+    for wrong in (
+        {"connections": 0},
+        {"connections": True},
+        {"subscriptions": 2**70},
+        {"publish_rate": ""},
+        {"rate": "1:1"},
+    ):
+        assert admin.put("/credentials/sensors/limits", json=wrong).status_code == 422
+    kept = admin.put("/credentials/sensors", json=SENSORS).json()
+    assert (kept["enabled"], kept["limits"], kept["rules"]) == (False, limits, SENSORS["rules"])
+    reset = admin.put("/credentials/sensors", json=SENSORS | {"enabled": True, "limits": {}}).json()
+    assert (reset["enabled"], reset["limits"]) == (True, dict.fromkeys(limits))
+    assert admin.put("/credentials/nobody/enabled", json={"enabled": False}).status_code == 404

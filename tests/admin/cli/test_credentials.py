@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from pathlib import Path
 
@@ -243,3 +244,18 @@ def test_the_database_is_private_and_errors_hide_its_password(sluicemq: Command,
     ):
         error = sluicemq.fails("credentials", "list", "--database", url, status=status)
         assert SECRET not in error
+
+
+def test_disabling_and_limits(sluicemq):
+    sluicemq.works("credentials add pump --username pump --no-password")
+    sluicemq.works("credentials disable pump")
+    sluicemq.works("credentials limit pump --connections 2 --publish-rate 10:1")
+    sluicemq.works("credentials limit pump --connections none --subscriptions 5")
+    sluicemq.works("credentials password pump --password-stdin", stdin="another")
+    assert "count:seconds" in sluicemq.fails("credentials limit pump --publish-rate 10", status=2)
+    assert "(disabled)" in sluicemq.works("credentials list").out
+    assert "publish rate 10:1" in sluicemq.works("credentials show pump").out
+    sluicemq.works("credentials enable pump")
+    listed = json.loads(sluicemq.works("credentials list --json").out)
+    assert (listed["enabled"], listed["has_password"]) == (True, True)
+    assert listed["limits"] == {"connections": None, "publish_rate": "10:1", "subscriptions": 5}

@@ -55,6 +55,8 @@ def test_json_is_exact_and_has_no_secret(sluicemq):
             "common_name": None,
             "is_pattern": False,
             "has_password": True,
+            "enabled": True,
+            "limits": {"connections": None, "publish_rate": None, "subscriptions": None},
             "rules": {"publish": [], "subscribe": None},
         }
     ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 
+import bcrypt
 import pytest
 
 from identity.answers import ClientType, Rules
@@ -11,7 +12,7 @@ from identity.credentials import BasicCredentials, Credentials, ScramCredentials
 from identity.errors import EntryExistsError, InvalidError
 from identity.imports.credentials_file import import_credentials, read_credentials
 from identity.imports.credentials_import import CredentialsImport
-from identity.passwords import is_password
+from identity.passwords import hash_password, is_password
 from identity.stored_credentials import StoredCredentials
 
 SECRET = "s3cret-pw"
@@ -66,6 +67,8 @@ def test_each_kind() -> None:
         (["client_id,password", f"a,{SECRET}"], "the column 'name' is missing"),
         ([f"a,b,{SECRET}"], "no header"),
         ([f"name,{SECRET}"], "line 1: column 2 is unknown"),
+        (["name,Notes"], "--ignore-column Notes,"),
+        (["name,username,Room 2"], "--ignore-column 'Room 2',"),
         (["name,Name"], "appears twice"),
         (["name,client_id,password", f"a,c,{SECRET},x"], "line 2: cell 4 has no column"),
         (["name,client_id", "a,c", "b,d", "a,e"], "line 4: the name is already used in line 2"),
@@ -121,3 +124,18 @@ def test_an_import_does_not_undo_a_concurrent_change(database):
     with pytest.raises(EntryExistsError, match="changed during the import"):
         batch.finish(dry_run=False)
     assert [one.rules for one in repository.list()] == [Rules((), ())]
+
+
+def test_a_label_before_a_hash_is_removed():
+    blowfish, argon2 = bcrypt.hashpw(b"pw", bcrypt.gensalt(4, b"2a")).decode(), hash_password(b"pw")
+    for bare, labels in (
+        (blowfish, ("{bcrypt}", "{CRYPT}", "{BLF-CRYPT}", "bcrypt$")),
+        (argon2, ("{argon2}", "{argon2@SpringSecurity_v5_8}", "{ARGON2ID}", "argon2")),
+    ):
+        for label in labels:
+            assert read("name,username,password hash", f'a,a,"{label}{bare}"')[0].password_hash == bare
+            with pytest.raises(InvalidError, match="is a hash"):
+                read("name,username,password", f'a,a,"{label}{bare}"')
+    for label in ("bcrypt_sha256$", "{noop}", "{argon2}"):
+        with pytest.raises(InvalidError, match="unsupported"):
+            read("name,username,password hash", f"a,a,{label}{blowfish}")

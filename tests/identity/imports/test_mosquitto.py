@@ -18,7 +18,7 @@ from identity.basic import BasicProvider
 from identity.credentials import ANONYMOUS, ScramCredentials, X509Credentials
 from identity.errors import EntryExistsError, InvalidError
 from identity.imports.mosquitto.migration import import_mosquitto
-from identity.passwords import scram_verifiers
+from identity.passwords import hash_password, scram_verifiers
 from identity.rules import Permissions
 from identity.stored_credentials import StoredCredentials
 
@@ -257,3 +257,17 @@ def test_an_empty_acl_file_allows_nothing_and_a_missing_one_keeps_the_rules(repo
 def test_a_pattern_deny_holds_for_dollar_topics(repository, acl, client_id):
     import_mosquitto(repository, f"anna:{HASH}", acl)
     assert Permissions(repository.get("anna").rules, client_id, "anna").publish("$d-a/secret") is None
+
+
+def test_warnings_name_the_acl_line_and_the_users_without_rights(database):
+    password_hash = hash_password(b"pw")
+    passwords = "".join(f"u{number}:{password_hash}\n" for number in range(12))
+    acl = "user u0\ntopic home/#\ntopic deny home/secret room/#\ntopic read to/%u\nuser u1\ntopic deny a"
+    listed, placeholder, rights = import_mosquitto(StoredCredentials(database), passwords, acl).warnings
+    assert listed.startswith("ACL file line 3: ")
+    assert listed.endswith("its own line")
+    assert placeholder.startswith("ACL file line 4: ")
+    assert placeholder.endswith("in a `pattern` line")
+    assert "leaves 'u1', " in rights
+    [everybody] = import_mosquitto(StoredCredentials(database), passwords, "").warnings
+    assert "'u9' and 2 more without rights" in everybody

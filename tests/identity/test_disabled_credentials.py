@@ -1,0 +1,149 @@
+"""Disabled and limited credentials in the providers, the database, its copies and CSV."""
+
+import json
+from dataclasses import replace
+from importlib.resources import files
+
+import pytest
+from alembic import command
+from alembic.config import Config
+from sqlalchemy import create_engine, insert, update
+
+from identity.answers import Failure, Rules
+from identity.attempt import ConnectAttempt
+from identity.basic import BasicProvider
+from identity.changes import recording
+from identity.credentials import ANONYMOUS, BasicCredentials, ScramCredentials, X509Credentials
+from identity.credentials_row import columns
+from identity.dump import dump_rows, is_loaded, load_rows
+from identity.errors import InvalidError
+from identity.imports.credentials_export import export_credentials
+from identity.imports.credentials_file import import_credentials
+from identity.limits import Limits
+from identity.models import CredentialsRow
+from identity.passwords import hash_password, scram_verifiers
+from identity.providers.anonymous import AnonymousProvider
+from identity.providers.scram import ScramProvider
+from identity.providers.x509 import X509Provider
+from identity.stored_credentials import StoredCredentials
+from stores.sql_engine import parse_url
+from tests.edge.gateway.listeners.guarded.authority import Authority
+from tests.identity.providers.test_scram import SECRET, ForeignClient, played
+
+ANN = BasicCredentials(
+    name="ann", client_id="c", username="ann", password_hash=hash_password(b"pw"), rules=Rules(("ä",), ())
+)
+DISABLED = [
+    replace(one, is_enabled=False, limits=Limits(2, "10:1,300:60", 5))
+    for one in (
+        ANN,
+        BasicCredentials(name=ANONYMOUS),
+        X509Credentials(name="device", common_name="device"),
+        ScramCredentials(name="sam", username="sam", verifiers=scram_verifiers("pw")),
+    )
+]
+
+
+@pytest.fixture
+def stored(database):
+    stored = StoredCredentials(database)
+    stored.put(DISABLED, allow_no_password=True)
+    return stored
+
+
+def content(database):
+    return [replace(one, id=None, revision=0) for one in StoredCredentials(database).list()]
+
+
+def as_in_revision_4(row):
+    added = ("disabled", "max_connections", "publish_rate", "max_subscriptions")
+    return {column: value for column, value in row.items() if column not in added}
+
+
+async def test_no_provider_passes_a_disabled_client_on(stored, tmp_path):
+    stored.add(BasicCredentials(name="wider", username="ann"))
+    stored.add(X509Credentials(name="fleet", common_name="root"))
+    root = Authority(tmp_path)
+    attempt = ConnectAttempt("c", certificates=(root.issue("device").der, root.own.der))
+
+    async def answers():
+        conversation = ScramProvider(stored, SECRET).new_conversation("SCRAM-SHA-256", attempt)
+        scram = await played(conversation, ForeignClient("sam", "pw", "SCRAM-SHA-256"))
+        return [
+            BasicProvider(stored).authenticate("c", "ann", b"pw"),
+            await AnonymousProvider(stored).authenticate(attempt),
+            await X509Provider(stored).authenticate(attempt),
+            getattr(scram, "success", scram),
+        ]
+
+    for one, answer in zip(DISABLED, await answers(), strict=True):
+        assert isinstance(answer, Failure)
+        assert f"{one.name!r} are disabled" in answer.reason
+        stored.set_enabled(one.name, True)
+    assert [(one.rules, one.limits) for one in await answers()] == [
+        (one.rules, one.limits) for one in DISABLED
+    ]
+
+
+@pytest.mark.usefixtures("stored")
+def test_a_backup_keeps_them(database, both):
+    load_rows(both, json.loads(json.dumps(list(dump_rows(database)))))
+    assert content(both) == DISABLED
+
+
+def test_an_export_keeps_them(stored, both):
+    copy = StoredCredentials(both)
+    import_credentials(copy, export_credentials(stored.scan(), with_hashes=True), allow_no_password=True)
+    for unchanged in (export_credentials(copy.scan()), "Name,Enabled\nann,"):
+        assert import_credentials(copy, unchanged).widened == []
+        assert content(both) == DISABLED
+    import_credentials(copy, "Name,Enabled,Max connections,Publish rate,Max subscriptions\nann,yes,,,")
+    assert content(both)[0] == ANN
+
+
+def test_an_import_reports_and_audits_what_it_widens(stored):
+    text = "Name,Enabled,Max connections,Publish rate,Max subscriptions\nann,TRUE,3,10:1,\nsam,no,1,5:1,5"
+    entries = []
+    with recording(lambda _, details: entries.append(details)):
+        for dry_run in (True, False):
+            import_credentials(stored, text, dry_run=dry_run)
+    [entry] = entries
+    assert (entry["added"], entry["replaced"], entry["names"]) == (0, 2, ["ann", "sam"])
+    assert entry["widened"] == [
+        "line 2: 'ann' is enabled again; raises its limit on connections from 2 to 3; "
+        "raises its limit on publish rate from 10:1,300:60 to 10:1; loses its limit on subscriptions"
+    ]
+
+
+def test_an_invalid_limit_changes_nothing(stored, database):
+    for column in ("connections", "subscriptions", "publish rate"):
+        for cell in ("0", "-1", "1.5", "9" * 30, "1:0", ",", "s3cret"):
+            header = column if " " in column else f"max {column}"
+            with pytest.raises(InvalidError, match=f"line 2: .*{column} is invalid") as caught:
+                import_credentials(stored, f'name,{header}\nann,"{cell}"')
+            assert "s3cret" not in str(caught.value)
+    assert content(database) == DISABLED
+
+
+def test_a_database_and_a_backup_of_revision_4_open(server, open_it, database):
+    url = server.fresh()["url"]
+    engine = create_engine(parse_url(url))
+    with engine.begin() as connection:
+        config = Config(attributes={"connection": connection})
+        config.set_main_option("script_location", str(files("identity.migrations")))
+        command.upgrade(config, "0004")
+        connection.execute(insert(CredentialsRow).values(as_in_revision_4(columns(ANN, 1))))
+    engine.dispose()
+    migrated = open_it(url)
+    assert content(migrated) == [ANN]
+    backup = [(table, as_in_revision_4(row)) for table, row in dump_rows(migrated)]
+    load_rows(database, backup)
+    assert content(database) == [ANN]
+    assert is_loaded(database, backup)
+
+
+@pytest.mark.usefixtures("stored")
+def test_an_earlier_release_can_change_them_but_not_enable_them(database):
+    with database.writing() as session:
+        session.execute(update(CredentialsRow).filter_by(name="ann").values(password_hash="new"))
+    assert content(database)[0] == replace(DISABLED[0], password_hash="new")
