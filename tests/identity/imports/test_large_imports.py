@@ -84,7 +84,7 @@ def test_passwords_are_hashed_on_all_cores(database, monkeypatch):
         return f"hash of {password.decode()}"
 
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(cores)), raising=False)
-    monkeypatch.setattr("identity.imports.credentials_import.hash_password", hash_password)
+    monkeypatch.setattr("identity.passwords.hash_password", hash_password)
     repository = StoredCredentials(database)
     lines = ["name,username,password\n", *(f"{name},{name},{name}\n" for name in NAMES[:360])]
     import_credentials(repository, lines, hashing=Hashing.on_all_cores(lambda *now: progress.append(now)))

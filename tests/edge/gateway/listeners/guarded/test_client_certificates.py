@@ -74,7 +74,7 @@ async def test_certificates_outside_the_verified_chain_are_ignored(
     assert await shown(required, context) == (device.der, authority.own.der)
 
 
-async def test_a_resumed_session_shows_its_whole_chain(
+async def test_a_resumed_session_shows_its_own_certificate(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
     """Otherwise credentials that name a CA would not match it, and another provider might accept it."""
