@@ -42,6 +42,12 @@ FLAG_VARIABLES = {
 ACCEPTED = frozenset(FLAG_VARIABLES.values()).union(*(alias.names for alias in ALIASES.values()))
 
 _REMEDIES = {
+    r"SPRING_DATASOURCE_\w+": "set SLUICEMQ_DATABASE=postgresql://user:password@host/database.",
+    # Not the variables that Kubernetes sets for a service named redis.
+    r"REDIS_(?!\w*SERVICE_|(\w+_)?PORT(_|$))\w+": "set SLUICEMQ_STORE=redis://host:6379.",
+    r"HTTP_BIND_(ADDRESS|PORT)": "set SLUICEMQ_ADMIN_LISTEN=HOST:PORT.",
+    r"SSL_(ENABLED|PEM_\w+)": "put a TLS proxy in front of the console; for MQTT, set LISTENER_SSL_ENABLED.",
+    r"HISTORICAL_DATA_REPORT_INTERVAL": "set SLUICEMQ_HISTORICAL_INTERVAL_SEC, in seconds.",
     r"TB_KAFKA_\w+_TOPIC_PROPERTIES": "set topic properties in SLUICEMQ_TOPIC_CONFIG.",
     r"TB_KAFKA_\w+_TOPIC(_PREFIX)?": "topic names are fixed, apart from TB_KAFKA_PREFIX.",
     r"TB_KAFKA_DEFAULT_CONSUMER_SESSION_TIMEOUT_MS": "set SLUICEMQ_SESSION_TIMEOUT_SEC.",
