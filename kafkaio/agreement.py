@@ -134,12 +134,14 @@ def _has(recorded: RecordedSetting) -> str:
 
 
 def _conflict(own: RecordedSetting, value: str, fact: str, advice: str = "") -> SettingsConflictError:
+    problem = f"{own.name} is {value}, but the cluster {fact}. Persistent sessions could be lost. {advice}"
+    if own.name == STORE and not own.location and not own.value:
+        return SettingsConflictError(f"{problem}Set {STORE} to the URL of the cluster's session store.")
     if own.name == STORE and own.location:
         argument = "URL"
     else:
         is_plain = own.value == shortened(own.value) and own.value.isprintable()
         argument = shlex.quote(own.value) if is_plain else "VALUE"
     return SettingsConflictError(
-        f"{own.name} is {value}, but the cluster {fact}. Persistent sessions could be lost. {advice}"
-        f"Correct the setting, or change the cluster's with `sluicemq cluster set {own.name} {argument}`."
+        f"{problem}Correct the setting, or change the cluster's with `sluicemq cluster set {own.name} {argument}`."
     )

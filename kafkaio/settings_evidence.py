@@ -54,8 +54,16 @@ class Evidence:
         """
         if own.name == STORE and not own.value and self.has_sink:
             return "has a session sink"
+        for client_id, session in self.lost_sessions(own, has_database=has_database):
+            return f"has a persistent session of the {session.client_type} {quoted(client_id)}"
+        return None
+
+    def lost_sessions(
+        self, own: RecordedSetting, *, has_database: bool = False
+    ) -> Iterator[tuple[str, SessionRecord]]:
+        """The persistent sessions that a node with this binding value would end, with their client ids."""
         if (own.name, bool(own.value)) == (STORE, True) or (own.name, own.value) == (ID_VALIDATION, "true"):
-            return None
+            return
         for client_id, session in self._sessions.items():
             is_application = session.client_type == APPLICATION
             if own.name == APPLICATION_CLIENTS:
@@ -65,8 +73,7 @@ class Evidence:
             else:
                 is_lost = own.name == STORE or (is_application and not is_plain_client_id(client_id))
             if is_lost:
-                return f"has a persistent session of the {session.client_type} {quoted(client_id)}"
-        return None
+                yield client_id, session
 
     @cached_property
     def _sessions(self) -> dict[str, SessionRecord]:

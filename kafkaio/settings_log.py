@@ -105,4 +105,12 @@ class SettingsLog:
         problem = f"Cannot {operation.lower()} {what} ({error.str()})"
         if error.code() in (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED):
             return KafkaAccessError(f"{problem}: grant this user {operation} on that topic")
+        if error.code() in (
+            KafkaError.UNKNOWN_TOPIC_OR_PART,
+            KafkaError._UNKNOWN_TOPIC,
+            KafkaError._UNKNOWN_PARTITION,
+        ):
+            return KafkaNotReadyError(
+                f"{problem}: check --topic-prefix, or for a new cluster run `sluicemq topics create`"
+            )
         return KafkaNotReadyError(f"{problem}: check that the topic exists and its replicas are in sync")

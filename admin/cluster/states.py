@@ -217,7 +217,7 @@ class StateReader(States):
 
     def _explain(self, error: KafkaError) -> str:
         if error.code() in (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC):
-            return f"Kafka has no topic {self._topic}: run `sluicemq topics create`"
+            return f"Kafka has no topic {self._topic}: check --topic-prefix, or run `sluicemq topics create`"
         return f"cannot read {self._topic}: {error.str()}"
 
     def _failed(self, error: KafkaError) -> None:
