@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
+from configuration.json_syntax import describe_json_error
 from telemetry.addresses import Address, parse_listen
 
 
@@ -22,8 +23,8 @@ def _decode(value: Any) -> Any:
         return value
     try:
         return json.loads(value)
-    except (ValueError, RecursionError):
-        raise ValueError("this is not valid JSON") from None
+    except (ValueError, RecursionError) as error:
+        raise ValueError(f"this is not valid JSON ({describe_json_error(error)})") from None
 
 
 def _address(value: Any) -> Any:

@@ -14,6 +14,7 @@ from admin.console.calls import ApiError
 from admin.console.fields import choice_field, lines_field, number_field, text_field, typed, typed_lines
 from admin.console.listing import Row
 from admin.console.view import View
+from configuration.json_syntax import describe_json_error
 
 _KEPT = "Leave empty to keep the stored secret"
 
@@ -86,8 +87,9 @@ def _object(label: str, text: str | None) -> dict[str, Any]:
     """Parse a field as a JSON object."""
     try:
         found = json.loads(text or "{}")
-    except ValueError:
-        found = None
+    except (ValueError, RecursionError) as error:
+        detail = f"{label}: expected a JSON object ({describe_json_error(error)})"
+        raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, detail) from None
     if not isinstance(found, dict):
         raise ApiError(
             HTTPStatus.UNPROCESSABLE_ENTITY, f'{label}: expected a JSON object, such as {{"name": "value"}}'
