@@ -40,7 +40,10 @@ def timestamp(at_ms: int | None) -> str:
     """Format a timestamp in UTC, so that it is the same for every viewer."""
     if at_ms is None:
         return ""
-    return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+    try:
+        return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+    except (OverflowError, ValueError, OSError):  # one such row must not break its whole list
+        return f"{at_ms} ms"
 
 
 def counted(count: int, noun: str, plural: str | None = None) -> str:

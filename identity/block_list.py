@@ -12,6 +12,8 @@ from identity.credentials import check_name
 from identity.errors import InvalidError
 from identity.patterns import check_pattern, matches
 
+_YEAR_10000_MS = 253_402_300_800_000  # no later time can be shown
+
 
 class Subject(StrEnum):
     """The client attribute that a block matches."""
@@ -62,6 +64,10 @@ class Block:
             InvalidError: The value is malformed, or can match no client.
         """
         block, is_for_address = self.normalized(), self.subject is Subject.ADDRESS
+        if self.reason:
+            check_name(self.reason, "reason")
+        if not 0 <= (self.expires_at_ms or 0) < _YEAR_10000_MS:
+            raise InvalidError("the expiry is not between 1970 and 9999: leave it out for a permanent block")
         if block.is_pattern:
             check_block_pattern(block.value, is_for_address=is_for_address)
         elif is_for_address:

@@ -11,7 +11,7 @@ from identity.patterns import Kind, has_inner_anchor, parts
 _GROUP_SYNTAX = re.compile(r"\(\?(?:P?<\w+>|[a-zA-Z-]*[:)])|\{\d+(?:,\d*)?\}")
 _IGNORES_CASE = re.compile(r"\(\?[a-zA-Z]*i")
 _ADDRESS_SYNTAX = frozenset("0123456789abcdef.:()|?*+^$")
-_WILDCARD = re.compile(r"[*?]|\.\+|\[.+\]|\\[dw]|\A\^|\$\Z|(?:\A|/)[#+]\Z")
+_WILDCARD = re.compile(r"[*?]|\.\+|\[[^[]+\]|\\[dw]|\A\^|\$\Z|(?:\A|/)[#+]\Z")
 _GLOB = re.compile(r"[^.\])*\\](?<!\\.)\*\Z")
 _LIST = re.compile(r"[,;|\t]")
 _COMMENT = re.compile(r"#|//|\S+\s+#")
