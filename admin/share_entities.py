@@ -15,6 +15,7 @@ from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from contracts.application_shares import filter_of
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
 from contracts.shared_record import is_group
+from identity.changes import record_change
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.topics import canonical_filter, validate_filter
 
@@ -170,7 +171,9 @@ class ShareEntities:
         """
         name = self._topic(filter).name
         was_stored = self._delete_stored(filter)
-        return name if self.administration.remove(name) or was_stored else None
+        if was_in_kafka := self.administration.remove(name):
+            record_change(f"Deleted the Kafka topic {name}", filter=filter)
+        return name if was_in_kafka or was_stored else None
 
     def _topic(self, filter: str, partitions: int = DEFAULT_PARTITIONS) -> KafkaTopic:
         return entity_topic(self.names, filter, partitions, self.properties)
@@ -179,6 +182,8 @@ class ShareEntities:
         topics = tuple(wanted)
         created = self.administration.create(topics, self.replication_factor)
         for topic in topics:
+            if topic.name in created:
+                record_change(f"Created the Kafka topic {topic.name}", partitions=topic.partitions)
             self.report(f"Created {topic.name}" if topic.name in created else f"{topic.name} already exists.")
 
     def _store(self, filter: str, partitions: int) -> None:

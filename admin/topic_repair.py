@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 
+from admin.clients.outcomes import recorded
 from admin.errors import AdminError
+from admin.formatting import counted
+from admin.kafka_errors import admin_errors
 from admin.kafka_topics import Difference
 from admin.topic_audit import REPLICATION, TopicAudit, is_marker_retention
 from contracts.kafka_topics import MIN_IN_SYNC
@@ -71,13 +74,15 @@ def repair_topics(
     admin: TopicAdmin, audit: TopicAudit, differences: Sequence[Difference], replicas: Assignments
 ) -> None:
     """Apply the changes, and wait until Kafka has copied the data to new replicas. Safe to interrupt and repeat."""
-    apply_settings(admin, (one for one in differences if one.setting not in (REPLICATION, MIN_IN_SYNC)))
-    admin.reassign(replicas)
-    in_sync = [one for one in differences if one.setting == MIN_IN_SYNC]
-    if replicas or in_sync:
-        admin.await_reassignments(audit.found.keys())
-    # Last, because Kafka rejects writes while fewer replicas than this are in sync.
-    apply_settings(admin, in_sync)
+    topics = counted(len({one.topic for one in differences}), "Kafka topic")
+    with recorded(f"Repaired {topics}", changes=differences), admin_errors():
+        apply_settings(admin, (one for one in differences if one.setting not in (REPLICATION, MIN_IN_SYNC)))
+        admin.reassign(replicas)
+        in_sync = [one for one in differences if one.setting == MIN_IN_SYNC]
+        if replicas or in_sync:
+            admin.await_reassignments(audit.found.keys())
+        # Last, because Kafka rejects writes while fewer replicas than this are in sync.
+        apply_settings(admin, in_sync)
 
 
 def apply_settings(admin: TopicAdmin, differences: Iterable[Difference]) -> None:

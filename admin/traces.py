@@ -7,6 +7,7 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
+from admin.clients.outcomes import recorded
 from admin.errors import KafkaUnavailableError
 from contracts import trace_record
 from contracts.kafka_topics import KafkaTopics
@@ -47,7 +48,10 @@ class Trace:
             KafkaUnavailableError: The write to Kafka failed.
         """
         self._until = time.time() + seconds
-        self._switch(round(self._until * 1_000))
+        with recorded(
+            f"Started the trace {self.id}", client_id=self._client_id, filter=self._filter, seconds=seconds
+        ):
+            self._switch(round(self._until * 1_000))
 
     def steps(self) -> Iterator[dict[str, Any] | None]:
         """Yield steps until the trace expires, and None for each empty poll."""
@@ -92,5 +96,6 @@ class Trace:
     def _failed(self, error: KafkaException) -> KafkaUnavailableError:
         reason = error.args[0].str()
         return KafkaUnavailableError(
-            f"Cannot use the trace topics at {self._kafka} ({reason}): run `sluicemq topics create` if missing."
+            f"Cannot use the trace topics at {self._kafka} ({reason}): check --topic-prefix, and"
+            " run `sluicemq topics create` if they are missing."
         )

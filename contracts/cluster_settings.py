@@ -24,7 +24,10 @@ ID_VALIDATION = "TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION"
 BINDING = (STORE, APPLICATION_CLIENTS, ID_VALIDATION)
 """The settings with which a node must agree to start."""
 RESTORE = "restore"
-"""Not a setting: the id of the backup that is being restored, and empty afterwards. Until then, no node starts."""
+"""Not a setting: the id of the backup that is being restored, and empty afterwards. Until then, no node starts.
+
+Afterwards, `location` has the id.
+"""
 MAY_DIFFER, SAME = "may-differ", "same"
 """The values of any other recorded setting: whether a difference between nodes is intended."""
 

@@ -8,7 +8,7 @@ import re
 import secrets
 import time
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, fields, is_dataclass
 from typing import Any
 
 from sqlalchemy import ColumnElement, delete, func, or_, select
@@ -20,8 +20,15 @@ DEFAULT_DAYS = 365.0
 CLI, API, CONSOLE = "cli", "api", "console"
 _LONGEST = 1_000
 """Characters of one value."""
-_MOST_ITEMS = 100
-_URL = re.compile(r"(?s)(\w+://)(?:.*@)?([^?]*).*")
+MOST_ITEMS = 100
+"""Of one list in the details."""
+_SUMMARY = "summary"
+"""Stored among the details, where earlier releases show and search it too. It is a list of one sentence, which
+tells it from a query parameter of this name in their entries."""
+_FIRST_WORDS = re.compile(
+    rf"(?s).{{0,{_LONGEST}}}\S*"
+)  # whole words: a URL cut before its @ would keep its login
+_AFTER_SCHEME = re.compile(r"(?<=://)\S+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +45,8 @@ class AuditEntry:
     action: str
     """A command, or an HTTP method and route."""
     details: dict[str, Any]
+    summary: str
+    """What happened, as a sentence; the action, if an earlier release wrote the entry."""
 
 
 class AuditTrail:
@@ -47,7 +56,9 @@ class AuditTrail:
         """Each entry is kept for the `days` of its writer, so a forgotten setting deletes no others early."""
         self._database, self._retention_ms = database, round(days * 86_400_000)
 
-    def record(self, user: str, source: str, address: str, action: str, details: Mapping[str, Any]) -> None:
+    def record(
+        self, user: str, source: str, address: str, action: str, details: Mapping[str, Any], summary: str = ""
+    ) -> None:
         """Add an entry, and delete the expired ones."""
         now_ms = self._database.now_ms()
         row = AuditRow(
@@ -58,7 +69,7 @@ class AuditTrail:
             source=source,
             address=_storable(address),
             action=action,
-            details=json.dumps(_bounded(details), ensure_ascii=False),
+            details=json.dumps(_bounded(details) | {_SUMMARY: _bounded([summary])}, ensure_ascii=False),
         )
         with self._database.writing() as session:
             session.execute(delete(AuditRow).where(AuditRow.expires_at <= now_ms))
@@ -78,8 +89,10 @@ class AuditTrail:
             for row in session.scalars(
                 newest.offset(offset).limit(limit).execution_options(yield_per=BATCH_ROWS)
             ):
+                details = json.loads(row.details)
+                stored = details.pop(_SUMMARY)[0] if isinstance(details.get(_SUMMARY), list) else ""
                 yield AuditEntry(
-                    row.at, row.user_name, row.source, row.address, row.action, json.loads(row.details)
+                    row.at, row.user_name, row.source, row.address, row.action, details, stored or row.action
                 )
 
     def _matching(self, search: str) -> ColumnElement[bool]:
@@ -90,13 +103,24 @@ class AuditTrail:
 
 def _bounded(value: Any) -> Any:
     """A value for JSON, of limited size. A URL loses its login and its options, where secrets may be."""
+    if is_dataclass(value):
+        value = {one.name: getattr(value, one.name) for one in fields(value) if one.repr}
     if isinstance(value, Mapping):
-        return {_storable(str(name)): _bounded(one) for name, one in list(value.items())[:_MOST_ITEMS]}
+        return {_storable(str(name)): _bounded(one) for name, one in list(value.items())[:MOST_ITEMS]}
     if isinstance(value, list | tuple):
-        return [_bounded(one) for one in value[:_MOST_ITEMS]]
+        more = [f"… {len(value) - MOST_ITEMS} more"] if len(value) > MOST_ITEMS else []
+        return [_bounded(one) for one in value[:MOST_ITEMS]] + more
     if value is None or isinstance(value, int) or (isinstance(value, float) and math.isfinite(value)):
         return value
-    return _storable(_URL.sub(r"\1\2", str(value)))
+    text = str(value)
+    start = next(_FIRST_WORDS.finditer(text))[0]
+    return _storable(_AFTER_SCHEME.sub(_location, start) + ("" if start == text else "…"))
+
+
+def _location(url: re.Match[str]) -> str:
+    login, _, location = url[0].rpartition("@")
+    # After a ?, the @ may end a password or be inside an option, so neither side is safe to show.
+    return "…" if "?" in login else location.partition("?")[0]
 
 
 def _storable(text: str) -> str:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import asdict
 from itertools import islice
 
 from sqlalchemy import delete, insert, select
 
+from identity.audit import MOST_ITEMS
 from identity.block_list import Block, Subject
+from identity.changes import record_change
 from identity.credentials_row import key_of
 from identity.database import BATCH_ROWS, Database, Group, delete_rows
 from identity.errors import EntryNotFoundError
@@ -44,10 +47,12 @@ class BlockedClients:
             InvalidError: An entry is invalid.
         """
         remaining, count = iter(blocks), 0
+        first: list[Block] = []
         now = self._database.now_ms()
         with self._database.changing(Group.BLOCKED) as (session, _):
             while checked := [block.checked() for block in islice(remaining, BATCH_ROWS)]:
                 count += len(checked)
+                first = first or checked[:MOST_ITEMS]
                 batch = {_key(block): block for block in checked}
                 session.execute(delete(BlockedRow).where(BlockedRow.entry_key.in_(list(batch))))
                 rows = [
@@ -63,6 +68,10 @@ class BlockedClients:
                     for key, block in batch.items()
                 ]
                 session.connection().execute(insert(BlockedRow), rows)
+        if count == 1:
+            record_change(f"Blocked {_named(first[0])}", **asdict(first[0]))
+        elif count:
+            record_change(f"Stored {count:,} blocks", count=count, blocks=first)
         return count
 
     def remove(self, block: Block) -> None:
@@ -79,12 +88,26 @@ class BlockedClients:
                     f"{block.value!r} is not blocked by {block.subject}{' pattern' if block.is_pattern else ''}: "
                     "see `sluicemq blocked list`"
                 )
+        block = block.normalized()
+        record_change(
+            f"Unblocked {_named(block)}",
+            subject=block.subject,
+            value=block.value,
+            is_pattern=block.is_pattern,
+        )
 
     def drop_expired(self) -> int:
         """Delete expired entries and return their count. Access does not change, so neither does the revision."""
         with self._database.writing() as session:
             gone = delete(BlockedRow).where(BlockedRow.expires_at <= self._database.now_ms())
-            return delete_rows(session, gone)
+            count = delete_rows(session, gone)
+        if count:
+            record_change("Removed the expired blocks", count=count)
+        return count
+
+
+def _named(block: Block) -> str:
+    return f"the {block.subject}{' pattern' if block.is_pattern else ''} {block.value}"
 
 
 def _key(block: Block) -> str:

@@ -9,17 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
 
-
-@dataclass
-class Recorder:
-    """Receives the changes of one request or command."""
-
-    write: Callable[[str, Mapping[str, object]], None]
-    """Stores a summary and its details. It must not raise, because the change has happened."""
-    changes: int = 0
-
+Recorder = Callable[[str, Mapping[str, object]], None]
+"""Stores a summary and its details. It must not raise, because the change has happened."""
 
 _RECORDER: ContextVar[Recorder | None] = ContextVar("recorder", default=None)
 
@@ -32,16 +24,14 @@ def record_change(summary: str, /, **details: object) -> None:
         details: What was stored, as JSON values, and never a secret. Long texts and lists are shortened.
     """
     if recorder := _RECORDER.get():
-        recorder.changes += 1
-        recorder.write(summary, details)
+        recorder(summary, details)
 
 
 @contextmanager
-def recording(write: Callable[[str, Mapping[str, object]], None]) -> Iterator[Recorder]:
+def recording(write: Recorder) -> Iterator[None]:
     """Pass the block's changes to `write`, also those in threads that inherit its context, as routes do."""
-    recorder = Recorder(write)
-    token = _RECORDER.set(recorder)
+    token = _RECORDER.set(write)
     try:
-        yield recorder
+        yield
     finally:
         _RECORDER.reset(token)

@@ -74,6 +74,10 @@ def _is_unused(connection: Connection) -> bool:
 
 
 def _digest(rows: Iterable[Row]) -> int:
-    """A sum of hashes, because each server returns rows in its own order."""
-    texts = (json.dumps(row, sort_keys=True) for row in rows if row[0] not in _FILLED_BY_ITSELF)
+    """A sum of hashes, because each server returns rows in its own order. A column added since is null."""
+    texts = (
+        json.dumps([table, {name: one for name, one in values.items() if one is not None}], sort_keys=True)
+        for table, values in rows
+        if table not in _FILLED_BY_ITSELF
+    )
     return sum(int.from_bytes(hashlib.sha256(text.encode()).digest()) for text in texts)

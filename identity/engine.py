@@ -11,6 +11,7 @@ from sqlalchemy import Engine, exc
 from sqlalchemy.engine import URL
 
 from identity.errors import DatabaseUnavailableError, DatabaseUrlError
+from identity.models import RevisionRow
 from stores import sql_engine
 from stores.open import MYSQL_SCHEMES, SQL_SCHEMES
 
@@ -49,13 +50,24 @@ def create(url: str) -> Engine:
     return engine
 
 
-def is_missing_file(url: str) -> bool:
-    """Whether the URL names an SQLite file that does not exist, and that `create` would make."""
-    try:
-        parsed = sql_engine.parse_url(url)
-    except (exc.ArgumentError, ValueError):
+def is_new(url: str) -> bool:
+    """Whether `create` would make an identity database there. It changes nothing.
+
+    Raises:
+        DatabaseUnavailableError: The database is unavailable.
+    """
+    if url.partition("://")[0].lower() not in (*SQL_SCHEMES, *MYSQL_SCHEMES):
         return False  # `create` says what is wrong with it
-    return parsed.get_backend_name() == "sqlite" and not Path(parsed.database or "").is_file()
+    try:
+        return sql_engine.lacks_table(url, RevisionRow.__tablename__)
+    except exc.SQLAlchemyError as error:
+        raise DatabaseUnavailableError(shown(url), sql_engine.reason(error)) from None
+
+
+def location(url: str) -> str:
+    """Where a valid URL points, for a message: the absolute path of a file, or the URL without its password."""
+    parsed = sql_engine.parse_url(url)
+    return str(Path(parsed.database or "").absolute()) if parsed.drivername == "sqlite" else shown(url)
 
 
 def shown(url: str) -> str:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from sqlalchemy import delete, select
 
+from identity.changes import record_change
 from identity.credentials import check_name
 from identity.database import Database, delete_rows
 from identity.errors import EntryExistsError, EntryNotFoundError
@@ -81,6 +82,10 @@ class Logins:
                     token_key=_key(token), user_id=user_id, name=name, created_at=now, expires_at=expires_at
                 )
             )
+        if name is not None:
+            record_change(
+                f"Created the token {name} of {user}", user=user, name=name, expires_at_ms=expires_at
+            )
         return token
 
     def find(self, token: str) -> Login | None:
@@ -120,8 +125,13 @@ class Logins:
 
     def close(self, token: str) -> None:
         """Revoke a token, if it exists."""
+        login = self.find(token)
         with self._database.writing() as session:
             session.execute(delete(LoginRow).where(LoginRow.token_key == _key(token)))
+        if login and login.name is not None:
+            _record_revocation(login.user, login.name)
+        elif login:
+            record_change("Logged out")
 
     def remove_token(self, user: str, name: str) -> None:
         """Revoke an API token by name.
@@ -134,6 +144,11 @@ class Logins:
         with self._database.writing() as session:
             if not delete_rows(session, gone):
                 raise EntryNotFoundError(f"{user!r} has no token {name!r}")
+        _record_revocation(user, name)
+
+
+def _record_revocation(user: str, name: str) -> None:
+    record_change(f"Revoked the token {name} of {user}", user=user, name=name)
 
 
 def _key(token: str) -> str:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from sqlalchemy import delete, select
 
+from identity.changes import record_change
 from identity.credentials_row import key_of
 from identity.database import Database, Group, delete_rows
 from identity.errors import EntryNotFoundError, InvalidError
@@ -57,6 +58,10 @@ class SharedSubscriptions:
                         filter_key=key, filter=subscription.filter, partitions=subscription.partitions
                     )
                 )
+        for one in subscriptions:
+            record_change(
+                f"Stored the shared subscription {one.filter}", filter=one.filter, partitions=one.partitions
+            )
 
     def remove(self, filter: str) -> None:
         """Remove a filter's definition.
@@ -68,6 +73,7 @@ class SharedSubscriptions:
             gone = delete(SharedSubscriptionRow).where(SharedSubscriptionRow.filter_key == key_of(filter))
             if not delete_rows(session, gone):
                 raise EntryNotFoundError(f"there is no shared subscription for {filter!r}")
+        record_change(f"Removed the shared subscription {filter}", filter=filter)
 
 
 def _check(subscription: SharedSubscription) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 from sqlalchemy import delete, select
 from sqlalchemy.orm import Session
 
+from identity.changes import record_change
 from identity.database import Database, Group
 from identity.errors import EntryNotFoundError
 from identity.models import AuthenticationRow
@@ -87,7 +88,8 @@ class StoredProviders:
 
     def _change(self, change: Callable[[ProviderChoices], ProviderChoices], *also: str) -> ProviderChoices:
         with self._database.changing(Group.AUTHENTICATION) as (session, _):
-            choices = change(_read(session))
+            before = _read(session)
+            choices = change(before)
             check_choices(choices, self._lookup, also)
             session.execute(delete(AuthenticationRow))
             parts: dict[str, Any] = {name: dict(values) for name, values in choices.settings.items()}
@@ -96,7 +98,23 @@ class StoredProviders:
             session.add_all(
                 AuthenticationRow(part=part, value=json.dumps(value)) for part, value in parts.items()
             )
+        _record_differences(before, choices)
         return choices
+
+
+def _record_differences(before: ProviderChoices, after: ProviderChoices) -> None:
+    if after.order != before.order:
+        order = "those of each gateway" if after.order is None else ", ".join(after.order) or "none"
+        record_change(
+            f"Set the authentication providers to {order}", providers=after.order, earlier=before.order
+        )
+    for name in sorted({*before.settings, *after.settings}):
+        if before.settings.get(name) != after.settings.get(name):
+            old, new = before.of(name), after.of(name)
+            # Only the names: a URL or a request template may hold a secret too.
+            changed = sorted(one for one in {*old, *new} if old.get(one) != new.get(one))
+            verb = "Changed" if name in after.settings else "Deleted"
+            record_change(f"{verb} the settings of the provider {name}", name=name, settings=changed)
 
 
 def _read(session: Session) -> ProviderChoices:

@@ -13,6 +13,7 @@ from sqlalchemy import delete, func, select
 from sqlalchemy.dialects import mysql, postgresql, sqlite
 from sqlalchemy.orm import Session
 
+from identity.changes import record_change
 from identity.credentials_row import key_of
 from identity.database import Database, delete_rows
 from identity.models import UnauthorizedRow
@@ -88,12 +89,18 @@ class UnauthorizedClients:
         """Remove a client id; returns whether it was listed."""
         gone = delete(UnauthorizedRow).where(UnauthorizedRow.client_key == key_of(client_id))
         with self._database.writing() as session:
-            return bool(delete_rows(session, gone))
+            was_listed = bool(delete_rows(session, gone))
+        if was_listed:
+            record_change(f"Removed {client_id} from the unauthorized clients", client_id=client_id)
+        return was_listed
 
     def clear(self) -> int:
         """Empty the list; returns how many were on it."""
         with self._database.writing() as session:
-            return delete_rows(session, delete(UnauthorizedRow))
+            count = delete_rows(session, delete(UnauthorizedRow))
+        if count:
+            record_change("Cleared the list of unauthorized clients", count=count)
+        return count
 
     def _oldest(self) -> int:
         return self._database.now_ms() - self._ttl_ms

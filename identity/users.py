@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from sqlalchemy import delete, exc, func, select
 from sqlalchemy.orm import Session
 
+from identity.changes import record_change
 from identity.credentials import check_name
 from identity.database import Database, Group
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError, LastAdministratorError
@@ -70,6 +71,7 @@ class Users:
                 ) from None
             session.add(UserCredentialsRow(user_id=row.id, password_hash=password_hash, changed_at=now))
             _check_administrator_is_left(session, name)
+        record_change(f"Added the user {name} as {role}", name=name, role=role)
         return User(name, now, role)
 
     def set_password(self, name: str, password: str) -> None:
@@ -88,6 +90,7 @@ class Users:
             row.password_hash = password_hash
             row.changed_at = self._database.now_ms()
             session.execute(delete(LoginRow).where(LoginRow.user_id == user_id))
+        record_change(f"Changed the password of the user {name}", name=name)
 
     def set_role(self, name: str, role: UserRole) -> None:
         """Change a user's role, effective from the next request.
@@ -100,9 +103,10 @@ class Users:
             row = session.scalars(select(UserRow).filter_by(name=name)).one_or_none()
             if row is None:
                 raise _not_found(name)
-            row.role = role
+            earlier, row.role = row.role, role
             session.flush()
             _check_administrator_is_left(session, name)
+        record_change(f"Changed the role of {name} to {role}", name=name, role=role, earlier=earlier)
 
     def remove(self, name: str, *, even_last: bool = False) -> None:
         """Remove a user and their tokens.
@@ -124,6 +128,7 @@ class Users:
             session.execute(delete(UserRow).where(UserRow.id == user_id))
             if not even_last:
                 _check_administrator_is_left(session, name)
+        record_change(f"Removed the user {name}", name=name)
 
     def authenticate(self, name: str, password: str) -> User | None:
         """The user with this name and password, or None. An unknown name takes as long as a wrong password."""
@@ -154,9 +159,14 @@ def _check_administrator_is_left(session: Session, name: str) -> None:
         )
 
 
-def _hash(password: str) -> str:
+def check_password(password: str) -> None:
+    """Raise `InvalidError` if it is too short."""
     if len(password) < MIN_PASSWORD:
         raise InvalidError(f"the password is too short: give it at least {MIN_PASSWORD} characters")
+
+
+def _hash(password: str) -> str:
+    check_password(password)
     try:
         return hash_password(password.encode())
     except UnicodeEncodeError:

@@ -15,7 +15,7 @@ from typing import Any
 
 from alembic import command
 from alembic.config import Config
-from sqlalchemy import Connection, Engine, create_engine, event, exc, make_url, text
+from sqlalchemy import Connection, Engine, create_engine, event, exc, inspect, make_url, text
 from sqlalchemy.engine import URL, ExceptionContext
 
 from stores import mysql
@@ -76,6 +76,32 @@ def parse_url(url: str) -> URL:
     """
     parsed = make_url(url)
     return parsed.set(drivername=_DRIVERS.get(parsed.drivername, parsed.drivername))
+
+
+def lacks_table(url: str, table: str) -> bool:
+    """Whether a database lacks a table, or is a missing file. It creates and changes nothing.
+
+    False for a URL that is invalid or has no driver, which opening the database explains.
+
+    Raises:
+        SQLAlchemyError: The database is unavailable.
+    """
+    try:
+        parsed = parse_url(url)
+        if parsed.drivername != "sqlite":
+            engine = server(parsed)
+        elif os.path.isfile(parsed.database or ""):  # noqa: PTH113 - Path raises for a folder without access
+            engine = create_engine(
+                parsed, connect_args={"timeout": _WAIT_SECONDS}
+            )  # `sqlite` would turn on WAL
+        else:
+            return True
+    except (exc.ArgumentError, ValueError, ModuleNotFoundError):
+        return False
+    try:
+        return not inspect(engine).has_table(table)
+    finally:
+        engine.dispose()
 
 
 def missing_driver(shown_url: str, error: ModuleNotFoundError) -> str:

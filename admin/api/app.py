@@ -11,6 +11,7 @@ from admin.api.caller import AppServices
 from admin.api.metrics import ApiMetrics, MetricsMiddleware
 from admin.api.path_names import KeepEncodedSlashes
 from admin.api.problems import add_problem_handlers
+from admin.api.request_fields import ReportIgnoredFields, check_fields
 from admin.api.routes import (
     audit,
     authentication,
@@ -47,12 +48,15 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
         redoc_url=None,
     )
     app.state.services = services
+    app.add_middleware(ReportIgnoredFields)
     app.add_middleware(KeepEncodedSlashes, prefix=PREFIX)
     app.add_middleware(SizeLimits)
     if metrics is not None:
         app.add_middleware(MetricsMiddleware, metrics=metrics)
     add_problem_handlers(app)
-    api = APIRouter(prefix=PREFIX, dependencies=[Depends(record_changes, scope="function")])
+    api = APIRouter(
+        prefix=PREFIX, dependencies=[Depends(check_fields), Depends(record_changes, scope="function")]
+    )
     for routes in (
         session, users, credentials, blocked, authentication, view, clients, subscriptions, retained,
         messages, overview, kafka, route_test, shared_subscriptions, delayed, stored_messages, traces, audit,

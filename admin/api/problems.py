@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from http import HTTPStatus
+from json import JSONDecodeError
 from typing import Any
 
 from fastapi import FastAPI, Request
@@ -19,6 +20,7 @@ from admin.clients.errors import (
     RejectedError,
 )
 from admin.errors import AdminError, KafkaUnavailableError, NotConfiguredError
+from configuration.json_syntax import describe_json_error
 from identity.errors import (
     DatabaseUnavailableError,
     EntryExistsError,
@@ -33,6 +35,7 @@ MEDIA_TYPE = "application/problem+json"
 _RETRY_SECONDS = "5"
 """`Retry-After` while Kafka or a store is unavailable."""
 
+_MOST_ERRORS = 100
 _RETRY_SOON = {"Retry-After": "1"}
 
 _STATUS: tuple[tuple[type[Exception], HTTPStatus], ...] = (
@@ -101,7 +104,14 @@ def add_problem_handlers(app: FastAPI) -> None:
     @app.exception_handler(RequestValidationError)
     async def invalid(_: Request, error: RequestValidationError) -> JSONResponse:
         # Do not echo the input: it may contain a password.
-        errors = [{"where": _field_path(one["loc"]), "what": str(one["msg"])} for one in error.errors()]
+        errors = [
+            {"where": _field_path(one["loc"]), "what": str(one["msg"])}
+            for one in error.errors()[:_MOST_ERRORS]
+        ]
+        if isinstance(error.__cause__, JSONDecodeError):
+            errors = [{"where": "body", "what": f"invalid JSON in {describe_json_error(error.__cause__)}"}]
+        elif isinstance(error.body, bytes) and any(one["where"] == "body" for one in errors):
+            errors = [{"where": "body", "what": "not read as JSON: send `Content-Type: application/json`"}]
         detail = "; ".join(f"{one['where']}: {one['what']}" for one in errors)
         return problem(HTTPStatus.UNPROCESSABLE_ENTITY, detail, errors=errors)
 

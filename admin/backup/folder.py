@@ -7,14 +7,14 @@ import hashlib
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from io import BufferedWriter
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
 import msgspec
 
-from admin.backup.entries import Entry
+from admin.backup.entries import Entry, Row
 from admin.errors import AdminError, UsageError
 
 FORMAT = 1
@@ -39,6 +39,8 @@ class File(msgspec.Struct):
     sha256: str
     counts: dict[str, int]
     """Its entries, by type."""
+    tables: dict[str, int] | None = None
+    """Its rows, by table; None in a backup of an earlier release."""
 
 
 class Manifest(msgspec.Struct):
@@ -71,22 +73,27 @@ class Writer:
         """Raises `UsageError` unless the folder is new or empty."""
         self.path, self._notify = path, notify
         self.files: dict[str, File] = {}
+        self._unfinished: list[Path] = []
         with _file_errors():
             path.mkdir(0o700, parents=True, exist_ok=True)
             if any(path.iterdir()):
                 what = "has a backup" if (path / _MANIFEST).exists() else "is not empty"
-                raise UsageError(f"{path} {what}: give a new folder.")
+                raise UsageError(f"{path} {what}: give a new or empty folder.")
             path.chmod(0o700)
 
     def write(self, part: str, entries: Iterable[Entry]) -> None:
         """Write a part's file."""
         path, encoder, counts = _file(self.path, part), msgspec.json.Encoder(), dict[str, int]()
+        tables: dict[str, int] = {}
         with _private_file(path) as file, BufferedWriter(gzip.GzipFile("", "wb", 1, file), 1 << 20) as lines:
+            self._unfinished.append(path)
             for entry in _with_progress(entries, f"Saving {part}", None, self._notify):
                 kind = str(entry.__struct_config__.tag)
+                if isinstance(entry, Row):
+                    tables[entry.table] = tables.get(entry.table, 0) + 1
                 counts[kind] = counts.get(kind, 0) + 1
                 lines.write(encoder.encode(entry) + b"\n")
-        self.files[part] = File(_sha256(path), counts)
+        self.files[part] = File(_sha256(path), counts, tables)
 
     def finish(self, manifest: Manifest) -> None:
         """Make the backup whole."""
@@ -94,14 +101,22 @@ class Writer:
         checked = _Checked(FORMAT, hashlib.sha256(text).hexdigest(), msgspec.Raw(text))
         temporary = self.path / f"{_MANIFEST}.new"
         with _private_file(temporary) as file:
+            self._unfinished.append(temporary)
             file.write(msgspec.json.encode(checked))
         with _file_errors():
             temporary.rename(self.path / _MANIFEST)
+            self._unfinished.clear()
             descriptor = os.open(self.path, os.O_RDONLY)
             try:
                 os.fsync(descriptor)
             finally:
                 os.close(descriptor)
+
+    def close(self) -> None:
+        """Delete the files of an unfinished backup, so that the next attempt can use the folder."""
+        for path in self._unfinished:
+            with suppress(OSError):  # the cause of the failure matters more
+                path.unlink()
 
 
 class Reader:

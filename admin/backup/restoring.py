@@ -11,10 +11,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from msgspec import structs
+
 from admin.backup import folder
 from admin.backup.entries import Entry, Group, Headers, Message, Queued, Row, Session, SharedTopic
 from admin.backup.folder import Manifest, Notify, Reader
 from admin.backup.target import Target
+from admin.clients.outcomes import recorded
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import TopicAdministration, topic_administration
@@ -36,8 +39,9 @@ from contracts.session_record import OFFLINE, SessionPart, SessionRecord, Stored
 from contracts.session_subscriptions import record_of
 from contracts.shared_record import RESTORED, encode_state_key, is_group
 from contracts.will_record import Will
+from identity.changes import record_change
 from identity.database import Database
-from identity.dump import is_loaded, load_rows
+from identity.dump import is_loaded, is_unused, load_rows
 from kafkaio import KafkaConnection, KafkaError
 from kafkaio import Message as Record
 from kafkaio.clients import new_producer
@@ -68,6 +72,9 @@ def restore(
 ) -> Manifest:
     """Fill an empty cluster from a backup, or complete an interrupted restore of it.
 
+    After a complete restore, it still fills an unused identity database. The manifest that it returns has only the
+    parts that were restored.
+
     Args:
         path: The backup's folder.
         kafka: The cluster.
@@ -84,23 +91,39 @@ def restore(
     backup = Reader(path, notify)
     if folder.IDENTITY not in backup.manifest.files:
         database = None
+    parts = [one for one in backup.manifest.files if database is not None or one != folder.IDENTITY]
     with admin_errors(), topic_administration(kafka) as administration:
         target = Target(administration, topics, backup.manifest)
+        if database is not None and target.is_restored and is_unused(database):
+            notify("The cluster already has this backup, so only the identity database is restored.")
+            return restore_database(backup, database)
         if database is not None and target.is_repeated and is_loaded(database, _rows(backup)):
             database = None
         target.check(partitions, store, database)
-        rules = target.begin(partitions, replication, notify)
-        if database is not None:
-            load_rows(database, _rows(backup))
-        logs = _Logs(administration, target.is_repeated)
-        partitioner = TopicPartitioner(rules, logs.partitions(topics.publishes))
-        _restore_messages(backup, logs, topics, partitioner)
-        queues = _Queues(logs, topics, partitioner)
-        queues.restore(backup.entries(folder.GROUPS))
-        queues.restore(backup.entries(folder.SESSIONS))
-        logs.finish()
-        target.finish()
-    return backup.manifest
+        with recorded(f"Restored the backup in {path.absolute()}", backup=backup.manifest.id), admin_errors():
+            rules = target.begin(partitions, replication, notify)
+            if database is not None:
+                restore_database(backup, database)
+            logs = _Logs(administration, target.is_repeated)
+            partitioner = TopicPartitioner(rules, logs.partitions(topics.publishes))
+            _restore_messages(backup, logs, topics, partitioner)
+            queues = _Queues(logs, topics, partitioner)
+            queues.restore(backup.entries(folder.GROUPS))
+            queues.restore(backup.entries(folder.SESSIONS))
+            logs.finish()
+            target.finish()
+    return _only(backup.manifest, parts)
+
+
+def restore_database(backup: Reader, database: Database) -> Manifest:
+    """Fill only the identity database, and return that part of the manifest; raises `InvalidError` if it is in use."""
+    load_rows(database, _rows(backup))
+    record_change("Restored the identity database from a backup", backup=backup.manifest.id)
+    return _only(backup.manifest, [folder.IDENTITY])
+
+
+def _only(manifest: Manifest, parts: Iterable[str]) -> Manifest:
+    return structs.replace(manifest, files={part: manifest.files[part] for part in parts})
 
 
 def _rows(backup: Reader) -> Iterator[tuple[str, dict[str, Any]]]:

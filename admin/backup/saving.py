@@ -22,6 +22,7 @@ from contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE
 from contracts.kafka_topics import KafkaTopics
 from contracts.record_sizes import packet_limit
 from contracts.wall_clock import epoch_ms
+from identity.changes import record_change
 from identity.database import Database
 from identity.dump import dump_rows
 from kafkaio import KafkaConnection
@@ -53,7 +54,7 @@ def save(
         notify: Receives progress and warnings.
 
     Raises:
-        AdminError: It failed. The folder then has no manifest.
+        AdminError: It failed. Its files are then deleted.
     """
     with admin_errors(), ExitStack() as stack:
         logs = Logs(kafka, topics, stack.enter_context(closing(Inspector(kafka, SECONDS_TO_ANSWER))))
@@ -63,7 +64,7 @@ def save(
             )
         settings = SettingsLog(kafka, topics).read()
         _check_store(logs, settings, store)
-        writer, was_quiet = Writer(path, notify), not _running_nodes(settings)
+        writer, was_quiet = stack.enter_context(closing(Writer(path, notify))), not _running_nodes(settings)
         if database is not None:
             writer.write(folder.IDENTITY, (Row(*row) for row in dump_rows(database)))
         # In the order in which messages move, so that one which moves meanwhile is saved twice and not never.
@@ -98,6 +99,7 @@ def save(
             writer.files,
         )
         writer.finish(manifest)
+        record_change(f"Saved a backup in {path.absolute()}", backup=manifest.id, parts=list(manifest.files))
         return manifest
 
 

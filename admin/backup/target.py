@@ -34,6 +34,8 @@ class Target:
         marker = self._log.read().settings.get(RESTORE) if topics.states in self._found else None
         self._interrupted = marker.value if marker else ""
         """The id of the backup whose restore has not finished."""
+        self.is_restored = bool(marker and marker.location == manifest.id)
+        """Whether a restore of this backup has finished here."""
 
     @property
     def is_repeated(self) -> bool:
@@ -96,7 +98,7 @@ class Target:
 
     def finish(self) -> None:
         """Let nodes start."""
-        Agreement(self._log.read()).change(RecordedSetting(RESTORE, "", _AUTHOR))
+        Agreement(self._log.read()).change(RecordedSetting(RESTORE, "", _AUTHOR, location=self._manifest.id))
 
     def _is_in_use(self, store: Store) -> bool:
         """This cluster's own sink may have run since an earlier attempt; it will apply the next one too."""

@@ -9,7 +9,7 @@ import typer
 
 from admin.cli.addresses import parse_address
 from admin.cli.console import notify
-from admin.cli.identity_database import DatabaseUrl, audit_days, plain_errors
+from admin.cli.identity_database import DatabaseUrl, audit_days, open_or_create, plain_errors
 from admin.cli.kafka_options import (
     KafkaConfig,
     TopicPrefix,
@@ -100,7 +100,6 @@ def administration(
         from admin.console.view import HOME
     except ModuleNotFoundError as error:
         raise AdminError(f"The administration needs {error.name}: install sluicemq[admin].") from error
-    from identity.database import open_database
 
     host, port = parse_address(listen)
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
@@ -114,7 +113,7 @@ def administration(
             kafka, kafka_config, read=followed, write=[names.session_requests, names.delayed]
         )
     with plain_errors():
-        opened = open_database(database)
+        opened = open_or_create(database)
     clients = cluster = None
     try:
         if connection is not None:

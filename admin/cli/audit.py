@@ -24,10 +24,12 @@ def list_entries(
 ) -> None:
     """List the audit trail, newest first."""
     listing: Listing[AuditEntry] = Listing(
-        ("when", "who", "through", "from", "action", "details"),
+        ("when", "who", "through", "from", "what", "action", "details"),
         lambda one: (
             point_in_time(one.at_ms),
-            *map(plain, (one.user, one.source, one.address, one.action, assignments(one.details))),
+            *map(
+                plain, (one.user, one.source, one.address, one.summary, one.action, assignments(one.details))
+            ),
         ),
         asdict,
         "Nothing has been recorded.",

@@ -1,4 +1,4 @@
-"""Records the commands that change something in the audit trail, which is in the identity database."""
+"""Writes the changes that a command makes (`identity.changes`) to the audit trail, in the identity database."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import functools
 import getpass
 import inspect
 import os
-import re
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
@@ -16,31 +15,17 @@ import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError
+from configuration.errors import ConfigurationError
+from identity.changes import recording
 
-CHANGING = {
-    "acl": ("add", "everything", "import", "nothing", "remove"),
-    "blocked": ("add", "import", "remove", "tidy"),
-    "cluster": ("set",),
-    "credentials": (
-        "add",
-        "add-scram",
-        "add-x509",
-        "export",
-        "import",
-        "import-mosquitto",
-        "password",
-        "remove",
-    ),
-    "nodes": ("drain", "remove"),
-    "share": ("create", "mend", "reconcile", "remove"),
-    "topics": ("create", "repair"),
-    "unauthorized": ("clear", "remove"),
-    "users": ("add", "password", "remove", "role"),
-    "": ("backup", "restore", "status", "trace"),
-}
-"""By group. A backup, an export and a trace change nothing, but reveal secrets or messages."""
+UNAUDITED = {
+    "admin", "coordinator", "demo", "gateway", "integrate", "notebooks", "submit", "up",
+    "acl check", "acl list", "audit list", "blocked list", "cluster show", "config show", "credentials list",
+    "credentials show", "hooks check", "messages", "share list", "topics acls", "topics check", "topics describe",
+    "unauthorized list", "users list",
+}  # fmt: skip
+"""The commands that run a component or only read. A backup, an export and a trace reveal enough to be audited."""
 
-_HIDDEN = re.compile(r"password|secret|hash|token|^database$|^config$")
 _AuditDatabase = Annotated[
     str | None,
     typer.Option(
@@ -53,12 +38,13 @@ _AuditDatabase = Annotated[
 
 
 def add_auditing(app: typer.Typer, group: str = "") -> None:
-    """Wrap the changing commands that are registered so far, and give `--database` to those without it."""
+    """Wrap the audited commands that are registered so far, and give `--database` to those without it."""
     for command in app.registered_commands:
         if callback := command.callback:
             name = command.name or callback.__name__.replace("_", "-")
-            if name in CHANGING.get(group, ()) and not hasattr(callback, "__signature__"):  # not wrapped yet
-                command.callback = _audited(callback, f"{group} {name}".strip())
+            action = f"{group} {name}".strip()
+            if action not in UNAUDITED and not hasattr(callback, "__signature__"):  # not wrapped yet
+                command.callback = _audited(callback, action)
     for child in app.registered_groups:
         if child.typer_instance:
             add_auditing(child.typer_instance, str(child.name))
@@ -71,26 +57,15 @@ def _audited(command: Callable[..., Any], action: str) -> Callable[..., Any]:
     @functools.wraps(command)
     def audited(**options: Any) -> None:
         url = options["database"] if "database" in parameters else options.pop("database")
-        details = {
-            name: value
-            for name, value in options.items()
-            if value not in (None, parameters[name].default) and (value is True or not _HIDDEN.search(name))
-        }
-        if options.get("dry_run") or (
-            action == "status" and not any(name.startswith("forget_") for name in details)
-        ):
-            command(**options)
-            return
-        with ExitStack() as recording:
-            recording.callback(_record, url, action, details)
-            try:
+        # Several clusters may share one identity database.
+        cluster = {name: options[name] for name in ("kafka", "topic_prefix") if options.get(name)}
+        with ExitStack() as stack:
+            if url and options.get("dry_run") and "database" in parameters:
+                from admin.cli.identity_database import dry_run_database
+
+                options["database"] = stack.enter_context(dry_run_database(url))
+            with recording(lambda summary, details: _record(url, action, summary, {**details, **cluster})):
                 command(**options)
-            except (typer.Exit, KeyboardInterrupt) as ended:  # such as an import of which some rows failed
-                details["exit_status"] = getattr(ended, "exit_code", 130)
-                raise
-            except BaseException:
-                recording.pop_all()
-                raise
 
     added = inspect.Parameter(
         "database", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=_AuditDatabase
@@ -100,7 +75,7 @@ def _audited(command: Callable[..., Any], action: str) -> Callable[..., Any]:
     return audited
 
 
-def _record(url: str | None, action: str, details: Mapping[str, Any]) -> None:
+def _record(url: str | None, action: str, summary: str, details: Mapping[str, Any]) -> None:
     if not url:
         return
     from admin.cli.identity_database import identity_database
@@ -108,8 +83,8 @@ def _record(url: str | None, action: str, details: Mapping[str, Any]) -> None:
 
     try:
         with identity_database(url) as stored:
-            stored.audit.record(_user(), CLI, socket.gethostname(), action, details)
-    except AdminError as error:
+            stored.audit.record(_user(), CLI, socket.gethostname(), action, details, summary)
+    except (AdminError, ConfigurationError) as error:
         notify(f"Warning: the command has taken effect, but the audit trail lacks it: {error}")
 
 

@@ -4,26 +4,30 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Annotated
 
 import typer
+from sqlalchemy.exc import SQLAlchemyError
 
 from admin.backup import folder, restoring, saving
 from admin.backup.folder import Manifest
 from admin.cli.console import notify, out
-from admin.cli.identity_database import OptionalDatabaseUrl, plain_errors
+from admin.cli.identity_database import OptionalDatabaseUrl, open_or_create, plain_errors
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_topics import AUTOMATIC
 from admin.topic_audit import DEFAULT_PARTITIONS
-from identity.database import Database, open_database
-from identity.engine import is_missing_file
+from identity.database import Database
+from identity.engine import is_new, location
+from identity.models import CredentialsRow, UserRow
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from stores import StoreError, StoreUrlError, open_store
+from stores.open import SQL_SCHEMES
 from stores.port import Store
+from stores.sql_engine import lacks_table
 
 Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The backup's folder.", show_default=False)]
 StoreUrl = Annotated[
@@ -47,9 +51,8 @@ def backup(
 
     It runs beside traffic. With all gateways and coordinators stopped and the router running, the copy is exact.
     """
+    _require_existing(store, database)
     topics, connection = topic_names(topic_prefix), checked_connection(kafka, kafka_config)
-    if database and is_missing_file(database):
-        raise UsageError("The identity database's file does not exist: correct --database.")
     with _opened(store, topics.prefix, database) as (sessions, identity):
         manifest = saving.save(directory, connection, topics, sessions, identity, router_timeout, notify)
     exactness = "exact" if manifest.is_exact else "not exact: see docs/backup.md"
@@ -77,8 +80,14 @@ def restore(
         int | None,
         typer.Option(min=1, help="Replicas of each partition.", show_default="as for `topics create`"),
     ] = None,
+    database_only: Annotated[
+        bool, typer.Option("--database-only", help="Restore only the identity database, without Kafka.")
+    ] = False,
 ) -> None:
     """Fill an empty cluster from a backup. After an interruption, run it again; until then, no node starts."""
+    if database_only:
+        out.print(f"Restored {_summary(_restore_database(directory, database))}.")
+        return
     topics, connection = topic_names(topic_prefix), checked_connection(kafka, kafka_config)
     with _opened(store, topics.prefix, database) as (sessions, identity):
         replication = replication_factor or AUTOMATIC
@@ -86,9 +95,36 @@ def restore(
             directory, connection, topics, sessions, identity, partitions, replication, notify
         )
     out.print(f"Restored {_summary(manifest)}.")
-    if bool(database) != (folder.IDENTITY in manifest.files):
-        why = "the backup has none" if database else "no --database was given"
+    if folder.IDENTITY not in manifest.files:
+        why = (
+            "the backup has none"
+            if database
+            else "no --database was given: to add them, run it again with one"
+        )
         notify(f"Warning: credentials and users are not restored, because {why}.")
+
+
+def _restore_database(directory: Path, database: str | None) -> Manifest:
+    if not database:
+        raise UsageError("There is no database to restore to: give --database.")
+    saved = folder.Reader(directory, notify)
+    if folder.IDENTITY not in saved.manifest.files:
+        raise AdminError(f"{directory} was saved without an identity database: use another backup.")
+    with plain_errors(), closing(open_or_create(database)) as identity:
+        return restoring.restore_database(saved, identity)
+
+
+def _require_existing(store: str | None, database: str | None) -> None:
+    """Opening a mistyped or unrelated database would create tables in it, and give a backup without its data."""
+    with plain_errors():
+        if database and is_new(database):
+            raise UsageError(
+                f"An identity database does not exist at {location(database)}: correct --database."
+            )
+    if store and store.partition("://")[0].lower() in SQL_SCHEMES:
+        with suppress(SQLAlchemyError):  # opening the store reports it
+            if lacks_table(store, "persisted_position"):
+                raise UsageError(f"A session store does not exist at {location(store)}: correct --store.")
 
 
 @contextmanager
@@ -99,7 +135,7 @@ def _opened(
         with plain_errors(), ExitStack() as stack:
             yield (
                 stack.enter_context(closing(open_store(store, prefix=prefix))) if store else None,
-                stack.enter_context(closing(open_database(database))) if database else None,
+                stack.enter_context(closing(open_or_create(database))) if database else None,
             )
     except StoreUrlError as error:
         raise UsageError(f"{error}.") from error
@@ -116,4 +152,13 @@ def _summary(manifest: Manifest) -> str:
         "retained message": counts[folder.RETAINED]["message"],
         "delayed message": counts[folder.DELAYED]["message"],
     }
-    return ", ".join(counted(number, what) for what, number in numbers.items())
+    parts = [counted(number, what) for what, number in numbers.items() if folder.SESSIONS in manifest.files]
+    if (identity := manifest.files.get(folder.IDENTITY)) and identity.tables is None:
+        parts.append("the identity database")
+    elif identity:
+        rows = Counter(identity.tables)
+        parts += [
+            counted(rows[CredentialsRow.__tablename__], "credential"),
+            counted(rows[UserRow.__tablename__], "user"),
+        ]
+    return ", ".join(parts)

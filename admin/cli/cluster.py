@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from contextlib import closing
 from typing import Annotated
 
@@ -11,17 +12,21 @@ from rich.table import Column, Table
 
 from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.clients import outcomes
 from admin.cluster.differences import listed, running_values
 from admin.cluster.states import StateView
 from admin.errors import AdminError, UsageError
+from admin.formatting import counted
 from admin.kafka_errors import admin_errors
 from configuration.catalog import SETTINGS
 from configuration.cluster_settings import COMPARED, parse_client_type
 from configuration.model import Source, upper_case_environment
 from contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
 from kafkaio.agreement import Agreement
+from kafkaio.settings_evidence import Evidence
 from kafkaio.settings_log import SettingsLog
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.kafka.errors import KafkaIOError
 from stores import StoreError, open_store
 from stores.store_id import IdentifiedStore
 
@@ -71,20 +76,47 @@ def set_setting(
     kafka: KafkaServers = None,
     kafka_config: KafkaConfig = None,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    yes: Annotated[
+        bool, typer.Option("--yes", help="Do not ask before a change that ends sessions.")
+    ] = False,
 ) -> None:
     """Change a setting of the cluster. From then on, only nodes with this value start.
 
     Running nodes keep their value, and `sluicemq status` lists them until they are restarted. A client whose type
-    changes loses its session. So do all clients if the store is set to none.
+    changes loses its session. So do all clients if the store is set to none. The command counts them, and on a
+    terminal it asks first.
     """
     topics = topic_names(topic_prefix)
     wanted = _wanted(_variable(name), value, topics.prefix)
     connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
     with admin_errors():
-        earlier = Agreement(SettingsLog(connection, topics).read()).change(wanted)
+        log = SettingsLog(connection, topics).read()
+        earlier = log.settings.get(wanted.name)
+    needs_restart = wanted.name in BINDING and (earlier is None or earlier.value != wanted.value)
+    if needs_restart and (loss := _loss(log, wanted)):
+        notify(f"Warning: {loss}.")
+        if not yes and sys.stdin.isatty() and not typer.confirm("Change it?", err=True):
+            raise AdminError("Nothing was changed.")
+    details = {
+        "name": wanted.name,
+        "value": wanted.location or wanted.value,
+        "earlier": earlier and (earlier.location or earlier.value),
+    }
+    with outcomes.recorded(f"Changed the cluster's {wanted.name}", **details), admin_errors():
+        earlier = Agreement(log.read()).change(wanted)
     out.print(f"{wanted.name} is now {wanted}; it was {earlier or 'not recorded'}.")
-    if wanted.name in BINDING and (earlier is None or earlier.value != wanted.value):
+    if needs_restart:
         notify("Restart the components that have another value; `sluicemq status` lists them.")
+
+
+def _loss(log: SettingsLog, wanted: RecordedSetting) -> str | None:
+    try:
+        count = sum(1 for _ in Evidence(log).lost_sessions(wanted))
+    except KafkaIOError as error:  # the change itself needs no access to the sessions
+        return f"this may end persistent sessions. {error}"
+    if not count:
+        return None
+    return f"this ends {counted(count, 'persistent session')}, with all queued messages, as clients reconnect"
 
 
 def _variable(name: str) -> str:

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from admin.cli.console import notify
 from admin.errors import AdminError, UsageError
 from configuration.sections.shared import AdminSection
 from identity.errors import DatabaseUrlError, IdentityError, InvalidError
@@ -16,6 +18,7 @@ from identity.errors import DatabaseUrlError, IdentityError, InvalidError
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from identity.audit import AuditTrail
     from identity.blocked import BlockedClients
+    from identity.database import Database
     from identity.shared_subscriptions import SharedSubscriptions
     from identity.stored_credentials import StoredCredentials
     from identity.unauthorized import UnauthorizedClients
@@ -54,14 +57,13 @@ def identity_database(url: str) -> Iterator[Repositories]:
     """
     from identity.audit import AuditTrail
     from identity.blocked import BlockedClients
-    from identity.database import open_database
     from identity.shared_subscriptions import SharedSubscriptions
     from identity.stored_credentials import StoredCredentials
     from identity.unauthorized import UnauthorizedClients
     from identity.users import Users
 
     with plain_errors():
-        database = open_database(url)
+        database = open_or_create(url)
         try:
             yield Repositories(
                 StoredCredentials(database),
@@ -73,6 +75,36 @@ def identity_database(url: str) -> Iterator[Repositories]:
             )
         finally:
             database.close()
+
+
+def open_or_create(url: str) -> Database:
+    """Like `open_database`, but it says if the database is new, because the URL may be mistyped."""
+    from identity.database import open_database
+    from identity.engine import is_new, location
+
+    was_missing = is_new(url)
+    database = open_database(url)
+    if was_missing:
+        notify(f"Created a new identity database at {location(url)}")
+    return database
+
+
+@contextmanager
+def dry_run_database(url: str) -> Iterator[str]:
+    """The URL for a dry run: that of a temporary database, if opening the given one would create it."""
+    from identity.database import open_database
+    from identity.engine import is_new, location
+
+    with plain_errors():
+        exists = not is_new(url)
+    if exists:
+        yield url
+        return
+    notify(f"Would create a new identity database at {location(url)}")
+    with TemporaryDirectory() as folder:
+        empty = f"sqlite:///{folder}/identity.db"
+        open_database(empty).close()
+        yield empty
 
 
 def audit_days() -> float:

@@ -21,6 +21,7 @@ from admin.cli.kafka_options import (
 from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.cli.topic_acls import acls
 from admin.errors import AdminError, UsageError
+from admin.formatting import counted
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
@@ -28,6 +29,7 @@ from admin.topic_ordering import establish_rules, require_rules
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
+from identity.changes import record_change
 from kafkaio.ordering import read_rules
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
@@ -120,7 +122,11 @@ def create(
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
         created = establish_rules(administration, names, rules, replication_factor or AUTOMATIC)
-        created += administration.create(topics, replication_factor or AUTOMATIC, max_packet_size)
+        try:
+            created += administration.create(topics, replication_factor or AUTOMATIC, max_packet_size)
+        finally:
+            if created:
+                record_change(f"Created {counted(len(created), 'Kafka topic')}", topics=created)
         notify(*([f"Created {name}" for name in created] or ["All topics already exist."]))
         notify(_rules_line(administration, names))
         differences = _audit(administration, names, replication_factor, max_packet_size).differences(topics)

@@ -17,6 +17,7 @@ from admin.clients.errors import (
     RejectedError,
 )
 from admin.clients.follower import KafkaFollower
+from admin.clients.outcomes import recorded
 from admin.clients.publishing import MessagePublisher, Publisher
 from admin.clients.queued import QueueCounter, QueuedMessages
 from admin.clients.retained import Place
@@ -107,9 +108,10 @@ class AdministeredClients:
             ClusterTimeoutError: The connection did not end in time.
         """
         before = self._connection(client_id)
-        answer = self._send(client_id, DISCONNECT)
-        if answer.outcome == NOT_CONNECTED:
-            raise ConflictError(f"client {client_id!r} is not connected")
+        with recorded(f"Disconnected the client {client_id}", client_id=client_id):
+            answer = self._send(client_id, DISCONNECT)
+            if answer.outcome == NOT_CONNECTED:
+                raise ConflictError(f"client {client_id!r} is not connected")
 
         def is_over() -> bool:
             session = self.view.sessions.get(client_id)
@@ -125,7 +127,8 @@ class AdministeredClients:
             ClusterTimeoutError: The session did not end in time.
         """
         before = self._connection(client_id)
-        self._send(client_id, CLEAR)
+        with recorded(f"Cleared the session of {client_id}", client_id=client_id):
+            self._send(client_id, CLEAR)
 
         def is_gone() -> bool:
             session = self.view.sessions.get(client_id)
@@ -148,11 +151,14 @@ class AdministeredClients:
             filter, wanted.qos, wanted.no_local, wanted.retain_as_published, wanted.retain_handling,
             wanted.subscription_id, floors, by_administrator=True,
         )  # fmt: skip
-        answer = self._send(client_id, CHANGE, (asked,))
-        [reason] = answer.reasons or (_FAILED,)
-        if reason >= _FAILED:
-            why = _REJECTIONS.get(reason, f"the gateway rejected it with reason code 0x{reason:02X}")
-            raise ConflictError(f"cannot subscribe client {client_id!r} to {filter!r}: {why}")
+        with recorded(
+            f"Subscribed {client_id} to {filter}", client_id=client_id, filter=filter, qos=asked.qos
+        ):
+            answer = self._send(client_id, CHANGE, (asked,))
+            [reason] = answer.reasons or (_FAILED,)
+            if reason >= _FAILED:
+                why = _REJECTIONS.get(reason, f"the gateway rejected it with reason code 0x{reason:02X}")
+                raise ConflictError(f"cannot subscribe client {client_id!r} to {filter!r}: {why}")
         shown = filter.removeprefix(EXCLUSIVE_PREFIX)  # the log stores it without the prefix
 
         def is_visible() -> bool:
@@ -175,15 +181,27 @@ class AdministeredClients:
             ClusterTimeoutError: The change was not confirmed in time.
         """
         filter = _valid(filter)
-        answer = self._send(client_id, CHANGE, (), (filter,))
-        if answer.reasons == (_NO_SUBSCRIPTION,):
-            raise NotFoundError(f"client {client_id!r} has no subscription to {filter!r}")
+        with recorded(f"Unsubscribed {client_id} from {filter}", client_id=client_id, filter=filter):
+            answer = self._send(client_id, CHANGE, (), (filter,))
+            if answer.reasons == (_NO_SUBSCRIPTION,):
+                raise NotFoundError(f"client {client_id!r} has no subscription to {filter!r}")
         # An exclusive claim and its subscription are two records, which can arrive in either order.
         removed = {filter, filter.removeprefix(EXCLUSIVE_PREFIX)}
         self._await(
             lambda: all(self.view.subscriptions.get(client_id, one) is None for one in removed),
             "the subscription was removed but is still visible",
         )
+
+    def publish(self, record: PublishRecord) -> int:
+        """Publish or schedule a message, with the result and the errors of `Publisher.publish`."""
+        details = {
+            "topic": record.topic,
+            "qos": record.qos,
+            "retain": record.retain,
+            "size": len(record.payload),
+        }
+        with recorded(f"Published a message to {record.topic}", **details):
+            return self.publisher.publish(record)
 
     def delete_retained(self, topic: str) -> None:
         """Delete a topic's retained message by publishing an empty one.
@@ -196,7 +214,8 @@ class AdministeredClients:
             before = view.retained.get(topic)
         if before is None:
             raise NotFoundError(f"no retained message on {topic!r}")
-        self.publisher.publish(PublishRecord(topic, b"", qos=1, retain=True))
+        with recorded(f"Deleted the retained message on {topic}", topic=topic):
+            self.publisher.publish(PublishRecord(topic, b"", qos=1, retain=True))
 
         def is_gone() -> bool:
             held = self.view.retained.get(topic)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from admin.clients.errors import ConflictError, NotFoundError
+from admin.clients.outcomes import recorded
 from admin.cluster.integrations import current_worker, replaced_workers
 from admin.cluster.kafka import KafkaObserver
 from admin.cluster.maintenance import drain_node, remove_node
@@ -25,7 +26,7 @@ from admin.errors import AdminError, KafkaUnavailableError
 from admin.traces import Trace
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from contracts.state_record import integration_key, router_key, sink_key
+from contracts.state_record import gateway_key, integration_key, router_key, sink_key
 from kafkaio import Kafka
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -132,9 +133,9 @@ class ObservedCluster:
                 found |= state.share_strategies
         return found
 
-    def forget(self, key: bytes) -> None:
-        """Delete a component's state record."""
-        self._reader.forget(key)
+    def forget_node(self, node: str) -> None:
+        """Remove a node from the list. The caller has checked that it is not running."""
+        self._forget("node", node, gateway_key(node))
 
     def drain(self, node: str, rate: float | None) -> None:
         """Start, change or cancel the draining of a node."""
@@ -152,20 +153,19 @@ class ObservedCluster:
             ConflictError: It is running.
         """
         _require_retired("sink", name, {state.name: seen for state, seen in self.states.view.sinks()})
-        self.forget(sink_key(name))
+        self._forget("sink", name, sink_key(name))
 
     def forget_router(self, router_id: str) -> None:
         """Remove a retired router from the list; the errors are those of `forget_sink`."""
         known = {state.router_id: seen for state, seen in self.states.view.routers()}
         _require_retired("router", router_id, known)
-        self.forget(router_key(router_id))
+        self._forget("router", router_id, router_key(router_id))
 
     def forget_integration(self, name: str) -> None:
         """Remove a retired integration from the list, but not its session; the errors are those of `forget_sink`."""
         known = self.states.view.integrations()
         _require_retired("integration", name, {one: current_worker(known[one])[1] for one in known})
-        for state, _ in known[name]:
-            self.forget(integration_key(name, state.worker))
+        self._forget("integration", name, *(integration_key(name, state.worker) for state, _ in known[name]))
 
     def close(self) -> None:
         """Disconnect from Kafka and the databases."""
@@ -175,6 +175,11 @@ class ObservedCluster:
         self.kafka.close()
         self.sinks.close()
 
+    def _forget(self, kind: str, name: str, *keys: bytes) -> None:
+        with recorded(f"Removed the {kind} {name} from the list", name=name):
+            for key in keys:
+                self._reader.forget(key)
+
     def _sample(self) -> Sample:
         """Runs in the background, so no request waits for the store, or for the removal of old records."""
         view = self._reader.view
@@ -182,7 +187,7 @@ class ObservedCluster:
         view.own_store_id = self.sinks.store_id()
         with suppress(KafkaUnavailableError):  # the next sample tries again
             for key in replaced_workers(view):
-                self.forget(key)
+                self._reader.forget(key)
         return sample
 
     def _sessions(self) -> tuple[Census | None, str | None]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import nullcontext
 
 from admin.clients.errors import ConflictError, NotFoundError, RejectedError
+from admin.clients.outcomes import recorded
 from admin.clients.writing import Writer
 from admin.cluster.downlinks import paused_downlink
 from admin.cluster.states import ALIVE, StateView
@@ -38,7 +39,8 @@ def drain_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str, ra
         raise ConflictError(f"{node} is a coordinator and has no clients: just stop it")
     if state.drain_rate is None:
         raise ConflictError(f"{node} runs a release that cannot drain: stop it instead")
-    with admin_errors():
+    summary = f"Began to drain {node}" if rate else f"Ended the drain of {node}"
+    with recorded(summary, node=node, rate=rate or 0), admin_errors():
         Writer(kafka).write(
             topics.disconnects(node), *drain_record.encode(DrainWanted(state.boot, rate or 0.0))
         )
@@ -66,7 +68,11 @@ def remove_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str) -
         with paused_downlink(writer, topics, view, node) if has_routes else nullcontext():
             _check_stopped(view, node)  # again, because it may have started meanwhile
             edge = _forwarded_edge(kafka, topics, node, existing)
-            deleted = administration.admin.delete(sorted(names & existing))
+            with (
+                recorded(f"Removed the node {node}", node=node, topics=sorted(names & existing)),
+                admin_errors(),
+            ):
+                deleted = administration.admin.delete(sorted(names & existing))
         if edge is not None:
             writer.write(topics.edges, node.encode(), None, partition=edge.partition)
         writer.write(topics.states, gateway_key(node), None)

@@ -12,6 +12,7 @@ from admin.errors import KafkaUnavailableError
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, step_time_ms
 from admin.traces import Trace
 from contracts.trace_record import MAX_TRACES
+from identity.changes import record_change
 from kafkaio import KafkaException
 
 MAX_MESSAGES = 100
@@ -121,6 +122,7 @@ class RunningTraces:
     def stop(self, trace_id: str) -> None:
         """End a trace early; raises `NotFoundError`."""
         self._find(trace_id).stopping.set()
+        record_change(f"Stopped the trace {trace_id}")
 
     def close(self) -> None:
         """End all traces."""

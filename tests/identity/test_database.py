@@ -16,7 +16,7 @@ from alembic.migration import MigrationContext
 from sqlalchemy import create_engine
 
 from identity.database import Database, Group, open_database
-from identity.engine import is_missing_file, shown
+from identity.engine import is_new, shown
 from identity.errors import DatabaseUnavailableError, DatabaseUrlError
 from identity.models import Model
 from stores import open_store
@@ -214,9 +214,10 @@ def test_errors_omit_the_sql_statement(database: Database, tmp_path: Path) -> No
     assert "SELECT" not in str(caught.value)
 
 
-def test_only_a_valid_sqlite_url_names_a_missing_file(tmp_path):
+def test_a_database_is_new_until_it_has_our_tables(tmp_path):
     (tmp_path / "there.db").touch()
-    assert is_missing_file(f"sqlite:///{tmp_path}/absent.db")
-    assert not is_missing_file(f"sqlite:///{tmp_path}/there.db?timeout=1")
-    assert not is_missing_file("postgresql://host/absent")
-    assert not is_missing_file("sqlite:absent.db")
+    assert is_new(f"sqlite:///{tmp_path}/absent.db")
+    assert is_new(f"sqlite:///{tmp_path}/there.db")
+    open_database(f"sqlite:///{tmp_path}/there.db").close()
+    assert not is_new(f"sqlite:///{tmp_path}/there.db?timeout=1")
+    assert not is_new("sqlite:absent.db")

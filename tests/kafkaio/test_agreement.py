@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import cached_property
+from unittest.mock import Mock
 
 import pytest
 
@@ -104,8 +105,9 @@ def test_only_the_same_store_joins_whatever_its_url(cluster):
     assert cluster.join("./a") == store_id
     cluster.store("foreign").identify()
     for other, shown in ((None, "unset"), ("new", "new.db"), ("foreign", "foreign.db")):
+        remedy = "cluster set" if other else r"lost\. Set"
         with pytest.raises(
-            SettingsConflictError, match=rf"{STORE} is \S*{shown}.*a\.db.*gw1.*cluster set {STORE}"
+            SettingsConflictError, match=rf"{STORE} is \S*{shown}.*a\.db.*gw1.*{remedy} {STORE}"
         ):
             cluster.join(other)
     assert cluster.store("new").read_id() is None
@@ -238,7 +240,16 @@ def test_the_command_changes_a_setting(cluster, tmp_path, monkeypatch, capsys):
     shown = json.loads(sluicemq.works("cluster show --json").out)
     assert shown[STORE] == {"recorded": store_id, "running": {"0a": ["gw9"]}}
     assert "'app.*'" in sluicemq.works("cluster show").out
-    sluicemq.works("cluster set store", "")
+    cluster.session("lamp")
+    cluster.session("fan")
+    with monkeypatch.context() as terminal:
+        terminal.setattr("admin.cli.cluster.sys", Mock())
+        for change in (("store", ""), ("application_clients", ".*")):
+            refused = sluicemq("cluster set", *change, stdin="n\n")
+            assert (refused.status, "ends 2 persistent sessions" in refused.err) == (1, True), refused
+        assert cluster.join("b", {APPLICATION_CLIENTS: "app.*"}) == store_id
+        assert "ends 1 persistent" in sluicemq.works("cluster set application_clients fan --yes").err
+    assert "ends 2 persistent" in sluicemq.works("cluster set store", "").err
     assert cluster.join(None) == ""
 
 

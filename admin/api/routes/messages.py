@@ -15,5 +15,5 @@ router = APIRouter(tags=["messages"])
 def publish_message(given: GivenMessage, _: Operator, clients: Clients) -> PublishedModel:
     """Publish a message. It is delivered and retained like a client's."""
     topic, seconds = due_in(given.topic)
-    due_at_ms = clients.publisher.publish(given.record())
+    due_at_ms = clients.publish(given.record())
     return PublishedModel(topic=topic, is_published=not seconds, due_at_ms=due_at_ms)

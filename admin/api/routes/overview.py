@@ -20,7 +20,6 @@ from admin.cluster.overview import Overview, SinkSummary, sinks_of
 from admin.cluster.recent import Sample
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE
-from contracts.state_record import gateway_key
 from identity.errors import InvalidError
 
 _HOUR_MS = 3_600_000
@@ -28,6 +27,7 @@ _STEPS = 120
 """The default number of points in a series."""
 _MAX_STEPS = 2_000
 _MIN_STEP_SECONDS = 60
+_LATEST_MS = 2**52  # as a step in seconds too, it fits the databases' 64-bit integers
 
 router = APIRouter(tags=["cluster"])
 
@@ -99,7 +99,7 @@ def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
         raise _no_node(node)
     if found.liveness == ALIVE:
         raise ProblemError(HTTPStatus.CONFLICT, f"{node} is running: stop it first")
-    cluster.forget(gateway_key(node))
+    cluster.forget_node(node)
 
 
 @router.put("/nodes/{node}/drain", status_code=HTTPStatus.ACCEPTED)
@@ -164,8 +164,10 @@ def show_statistics(
     from_: Annotated[
         int | None, Query(alias="from", ge=0, description="Start in Unix ms; default: an hour before `to`.")
     ] = None,
-    to: Annotated[int | None, Query(ge=0, description="End in Unix ms; default: now.")] = None,
-    step: Annotated[int | None, Query(ge=_MIN_STEP_SECONDS, description="Step in seconds.")] = None,
+    to: Annotated[int | None, Query(ge=0, le=_LATEST_MS, description="End in Unix ms; default: now.")] = None,
+    step: Annotated[
+        int | None, Query(ge=_MIN_STEP_SECONDS, le=_LATEST_MS, description="Step in seconds.")
+    ] = None,
     node: Annotated[str | None, Query(description="Node id; default: all nodes.")] = None,
 ) -> Statistics:
     """Show counters over time. Gateways report them once a minute."""

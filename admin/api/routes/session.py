@@ -9,7 +9,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field, SecretStr
 
 from admin.api.attempts import address_of
-from admin.api.auditing import record
+from admin.api.auditing import UNKNOWN_USER, record
 from admin.api.caller import COOKIE, AppServices, Viewer, csrf_token
 from admin.api.problems import ProblemError
 from identity.logins import Login
@@ -55,7 +55,7 @@ def log_in(given: LoginRequest, request: Request, response: Response, services: 
         services.attempts.note_failure(given.name, address)
         # An unknown name may be a password that was typed into the wrong field.
         is_known = any(one.name == given.name for one in services.users.list())
-        record(request, given.name if is_known else "(unknown)", "failed login", {})
+        record(request, given.name if is_known else UNKNOWN_USER, "failed login", "Failed to log in", {})
         raise ProblemError(HTTPStatus.UNAUTHORIZED, _rejection(services))
     token = services.logins.open(user.name, LOGIN_SECONDS)
     response.set_cookie(
@@ -69,7 +69,7 @@ def log_in(given: LoginRequest, request: Request, response: Response, services: 
     login = services.logins.find(token)
     if login is None:  # the user was removed concurrently
         raise ProblemError(HTTPStatus.UNAUTHORIZED, _rejection(services))
-    record(request, user.name, "login", {})
+    record(request, user.name, "login", "Logged in", {})
     return _session(login, token)
 
 

@@ -14,7 +14,7 @@ from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from identity.logins import Login
 from identity.roles import UserRole
-from identity.users import User
+from identity.users import User, check_password
 
 MAX_TOKEN_DAYS = 3_650
 
@@ -105,6 +105,8 @@ def add_user(given: NewUser, _: Administrator, services: AppServices) -> UserMod
 @router.patch("/users/{name}", status_code=HTTPStatus.NO_CONTENT)
 def change_user(name: PathName, given: UserChange, _: Administrator, services: AppServices) -> None:
     """Change a user's role or password. A new password logs the user out."""
+    if given.password is not None:  # first, so that a rejected request changes nothing
+        check_password(given.password.get_secret_value())
     if given.role is not None:
         services.users.set_role(name, given.role)
     if given.password is not None:

@@ -20,7 +20,7 @@ async def audit(view: View) -> None:
         (
             Column("When", lambda row: timestamp(row["at_ms"])),
             Column("Who", lambda row: Cell(row["user"], note=f"{row['source']}, {row['address']}")),
-            Column("Action", lambda row: Cell(row["action"], mono=True)),
+            Column("What", lambda row: Cell(row["summary"], hint=row["action"])),
             Column("Details", lambda row: Cell(assignments(row["details"]), mono=True)),
         ),
         empty="Nothing has been recorded.",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable
 
 from contracts.state_record import Authentication
@@ -16,6 +17,7 @@ from edge.mqtt.events import AuthReceived, ConnectReceived
 from identity.blocked import BlockedClients
 from identity.chain import Chain
 from identity.database import Database, open_database
+from identity.engine import is_new, location
 from identity.settings import load_settings
 from identity.stored_credentials import StoredCredentials
 from identity.stored_providers import StoredProviders
@@ -134,7 +136,10 @@ def open_access(
 
 def load_providers(database_url: str) -> tuple[Chain, Database, Chains]:
     """Open the database and build the first chain. Blocks, and raises as `open_access`."""
+    was_missing = is_new(database_url)
     database = open_database(database_url)
+    if was_missing:  # the URL may be mistyped
+        logging.getLogger(__name__).warning("Created a new identity database at %s", location(database_url))
     try:
         chains = Chains(StoredProviders(database), StoredCredentials(database))
         chain = chains.first()

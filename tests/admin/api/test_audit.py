@@ -1,17 +1,21 @@
 """The audit trail of the API, and draining through it."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from unittest.mock import Mock
 
-from admin.api.auditing import _SHOWN
+from admin.api.caller import CSRF_HEADER
 from contracts import drain_record
 from identity.audit import AuditTrail
+from identity.dump import dump_rows
+from identity.models import AuditRow
 from identity.roles import UserRole
+from tests.admin.api.changing_requests import ALIASES, EXAMPLES, SECRET, kafka_writes, operations
 from tests.admin.api.conftest import PASSWORD
 from tests.admin.cluster.fakes import COORDINATOR, GATEWAY
 
-SECRET = "never-to-be-shown"
+__all__ = ["kafka_writes"]
 
 
 def trail(admin, **query):
@@ -38,17 +42,87 @@ def test_logins_and_changes_are_listed_without_secrets(admin, nobody):
         ("ann", "failed login"),
         *[("(unknown)", "failed login")] * 2,
     ]
-    assert listed["items"][-2]["details"] == {"name": "ann", "password": "…", "role": "viewer"}
+    assert listed["items"][-2]["details"] == {"name": "ann", "role": "viewer"}
     assert not any(secret in json.dumps(listed) for secret in (SECRET, PASSWORD, token))
     assert [trail(admin, search=text)["total"] for text in ("TOKENS", "%", "\0")] == [1, 0, 0]
 
 
-def test_no_field_that_is_recorded_is_a_secret_in_any_route(nobody):
-    schemas = nobody.app.openapi()["components"]["schemas"].values()
-    fields = [field for schema in schemas for field in schema.get("properties", {}).items()]
-    secrets = {name for name, field in fields if '"password"' in json.dumps(field)}
-    assert "password" in secrets
-    assert not secrets & _SHOWN
+def test_every_route_records_its_change_and_makes_none_in_a_dry_run(
+    admin, services, cluster, fakes, kafka_writes
+):
+    def state():
+        sent = (
+            cluster.commands,
+            cluster.messages,
+            fakes.states.forgotten,
+            fakes.kafka.there,
+            kafka_writes.mock_calls,
+        )
+        return list(dump_rows(services.database)), [len(one) for one in sent]
+
+    routes = {route for route in operations(admin.app) if not route.startswith("GET")}
+    assert routes - ALIASES == {one.route for one in EXAMPLES}
+    for one in EXAMPLES:
+        before, count = state(), services.audit.count()
+        dry = one.send(admin, dry_run=True)
+        assert dry.status_code == (200 if one.route == "POST /credentials/import" else 422), one
+        assert state() == before, one
+
+        answer = one.send(admin, name="forged", summary="forged")
+        assert answer.is_success, (one, answer.text)
+        if one.says is None:
+            assert state() == before, one
+            continue
+        entries = list(services.audit.entries(limit=services.audit.count() - count))
+        assert any(one.says in entry.summary for entry in entries), (one, entries)
+        action = "login" if one.route == "POST /session" else one.route
+        assert {(entry.user, entry.action) for entry in entries} == {("administrator", action)}
+        if action == "login":
+            admin.headers[CSRF_HEADER] = answer.json()["csrf_token"]
+    assert not any(map(services.audit.count, (SECRET, PASSWORD, "$argon2", "forged")))
+
+
+def test_a_failed_request_is_recorded_only_if_it_may_take_effect(admin, cluster):
+    cluster.connect("c1")
+    assert admin.patch("/users/first", json={"role": "viewer", "password": "short"}).status_code == 422
+    assert admin.delete("/client/subscriptions?client_id=c1&filter=none").status_code == 404
+    cluster.is_silent = True
+    assert admin.delete("/client?client_id=c1").status_code == 504
+    assert [one["summary"] for one in trail(admin)["items"]] == [
+        "Not confirmed: Cleared the session of c1",
+        "Logged in",
+    ]
+
+
+def test_concurrent_changes_keep_their_users(log_in, services):
+    clients = {role: log_in(role) for role in UserRole}
+    with ThreadPoolExecutor(6) as pool:
+        for number, role in enumerate([*UserRole] * 4):
+            pool.submit(clients[role].post, "/tokens", json={"name": f"t{number}"})
+    assert [one.user == one.details["user"] for one in services.audit.entries("/tokens")] == [True] * 12
+
+
+def test_only_the_secret_parts_of_urls_are_removed(services):
+    kept = {
+        "see https://wiki/t?id=7 and ask ann@example.com first": "see https://wiki/t and ask ann@example.com first",
+        "a://u:p@ss@one b://u:p/w@two": "a://one b://two",
+        "a://h?user=a@b&key=secret why?": "a://… why?",
+        f"a://u:{'p' * 5_000}@h and more": "a://h…",
+        "a" * 1_000_000: "a" * 999 + "…",
+    }
+    services.audit.record("ann", "cli", "host", "blocked add", {"reasons": list(kept)})
+    assert [one.details["reasons"] for one in services.audit.entries()] == [list(kept.values())]
+
+
+def test_an_entry_of_an_earlier_release_is_listed_and_found(admin, services):
+    action, details = "DELETE /nodes/{node}/drain", {"node": "gw3", "summary": "a query parameter"}
+    with services.database.writing() as session:
+        origin = {"user_name": "ann", "source": "api", "address": ""}
+        session.add(
+            AuditRow(id="0", at=0, expires_at=2**62, action=action, details=json.dumps(details), **origin)
+        )
+    [found] = trail(admin, search=action)["items"]
+    assert (found["action"], found["summary"], found["details"]) == (action, action, details)
 
 
 def test_entries_expire_after_their_writers_retention(services, monkeypatch):

@@ -200,7 +200,7 @@ async def test_a_live_backup_is_restored_once_after_an_interruption(copying, sta
 
 
 def test_an_unusable_backup_is_rejected_before_anything_is_written(copying):
-    copying.backup()
+    assert "1 credential, 0 users" in copying.backup().out
     manifest, identity = copying.folder / "manifest.json", copying.folder / "identity.jsonl.gz"
     for file, change, cause in (
         (identity, lambda content: content[:-1], "identity.jsonl.gz is missing or has changed"),
@@ -222,5 +222,7 @@ def test_an_unusable_backup_is_rejected_before_anything_is_written(copying):
         file.write_bytes(whole)
     assert "identity database is in use" in copying.restore(f"--database {copying.sluicemq.url}").err
     assert copying.restore().status == 0
+    trail = copying.sluicemq.works(f"audit list --json --database sqlite:///{copying.folder.parent}/copy.db")
+    assert "Restored the backup in" in trail.out
     with pytest.raises(AssertionError, match="has a backup"):
         copying.backup()

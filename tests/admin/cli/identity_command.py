@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -43,7 +44,11 @@ class Command:
             main()
         shown = self._capsys.readouterr()
         code = ended.value.code
-        return Result(code if isinstance(code, int) else 0, shown.out, shown.err)
+        # Whichever command of a test comes first says this.
+        notice = (
+            f"(Created|Would create) a new identity database at {re.escape(str(self.folder))}/identity.db\n"
+        )
+        return Result(code if isinstance(code, int) else 0, shown.out, re.sub(notice, "", shown.err))
 
     def without_database(self) -> Command:
         """Unset SLUICEMQ_DATABASE for later runs."""

@@ -71,7 +71,7 @@ async def test_states_are_followed_and_forgotten(
     assert cluster.overview().nodes.living == 1
     produce(kafka, names.states, state_record.encode(replace(GATEWAY, is_stopped=True)))
     await eventually(lambda: cluster.overview().nodes.stopped == ["gw1"], "it is seen to stop", 100)
-    cluster.forget(state_record.gateway_key("gw1"))
+    cluster.forget_node("gw1")
     assert cluster.nodes == []
     again = ObservedCluster(ClusterSettings(kafka.bootstrap, names.prefix))  # reads it from Kafka
     assert again.nodes == []

@@ -6,6 +6,7 @@ import json
 import threading
 import time
 from dataclasses import replace
+from unittest.mock import Mock
 
 import uvicorn
 
@@ -13,10 +14,12 @@ from admin.api.app import create_app
 from admin.api.server import server_config
 from admin.api.services import Services
 from admin.cli.administration import LISTENING
+from admin.cluster import maintenance
 from admin.cluster.kafka import Group
 from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.console.mount import mount_console
+from contracts import drain_record
 from contracts.historical_record import HistoricalRecord
 from contracts.publish_record import PublishRecord
 from contracts.session_event import APPLICATION, NEVER, Subscription
@@ -106,7 +109,8 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
         parts.states.say(replace(WEBHOOK, name="retired", target="https://old.example.com", state="stopped"))
     exposed = ("0.0.0.0:1883",) if failing else ()
     drains = {"gw1": 0.0}
-    parts.cluster.drain = lambda node, rate: drains.update({node: rate or 0.0})
+    writer = Mock(write=lambda _topic, _key, value: drains.update(gw1=drain_record.decode(value).rate))
+    maintenance.Writer = lambda _: writer
     for number in range(10**9):
         gateway = replace(gateway, drain_rate=drains["gw1"])
         at_ms = round(time.time() * 1000)

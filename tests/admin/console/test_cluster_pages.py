@@ -105,6 +105,7 @@ def test_route_test(visit: Visit) -> None:
     visitor.page.get_by_label("Topic").fill("jobs/#")
     visitor.button("Test").click()
     expect(visitor.page.locator(".q-notification")).to_be_visible()
+    expect(visitor.page.locator(".q-notification button")).to_have_css("color", "rgb(255, 255, 255)")
 
 
 def test_the_chart_updates(visit: Visit) -> None:
@@ -221,7 +222,8 @@ def test_a_drain_is_listed_in_the_audit_trail(visit: Visit) -> None:
     visitor.dialog().get_by_role("button", name="End drain").click()
     expect(visitor.row("gw1")).not_to_contain_text("Draining")
     visitor.go("/audit")
-    expect(visitor.row("PUT /nodes/{node}/drain")).to_contain_text(re.compile('console.*rate=25.*node="gw1"'))
+    expect(visitor.row("Began to drain gw1")).to_contain_text(re.compile('console.*node="gw1" rate=25'))
+    expect(visitor.row("Ended the drain of gw1")).to_be_visible()
 
 
 def test_a_delayed_message_is_cancelled(visit: Visit) -> None:
