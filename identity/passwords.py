@@ -14,7 +14,13 @@ from argon2 import PasswordHasher
 from argon2.exceptions import InvalidHashError, VerificationError
 from scramp import ScramException, ScramMechanism
 
-from identity.credentials import BasicCredentials, Credentials, ScramCredentials, ScramVerifier
+from identity.credentials import (
+    MAX_NAME_BYTES,
+    BasicCredentials,
+    Credentials,
+    ScramCredentials,
+    ScramVerifier,
+)
 from identity.errors import InvalidError
 from identity.hash_formats import looks_like_hash
 from identity.mosquitto_hashes import MosquittoHash
@@ -104,10 +110,12 @@ def scram_verifiers(password: str, iterations: int = SCRAM_ITERATIONS) -> dict[s
     """A separately salted verifier for each mechanism. Blocking.
 
     Raises:
-        InvalidError: The password is empty or has characters that SASLprep prohibits (RFC 4013).
+        InvalidError: The password is empty, too long, or has characters that SASLprep prohibits (RFC 4013).
     """
     if not password:
         raise InvalidError("the password is empty: give it at least one character")
+    if len(password.encode(errors="replace")) > MAX_NAME_BYTES:  # SASLprep takes microseconds for each byte
+        raise InvalidError(f"the password has more than {MAX_NAME_BYTES:,} bytes: shorten it")
     verifiers = {}
     for mechanism in SCRAM_MECHANISMS:
         try:

@@ -67,6 +67,7 @@ def test_create_each_kind(admin: TestClient, given: dict[str, Any]) -> None:
         ({**SENSORS, "passwort": "x"}, 422, "passwort"),
         ({"kind": "basic", "name": "n", "username": "u"}, 422, "no_password"),
         ({"kind": "magic", "name": "n"}, 422, "kind"),
+        ({"kind": "scram", "name": "n", "username": "u", "password": "é" * 32_768}, 422, "65,535"),
         ([], 422, ""),
     ],
 )
