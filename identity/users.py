@@ -135,7 +135,7 @@ class Users:
         query = (
             select(UserRow, UserCredentialsRow.password_hash)
             .join(UserCredentialsRow, UserCredentialsRow.user_id == UserRow.id)
-            .where(UserRow.name == name)
+            .where(UserRow.name == ("" if "\0" in name else name))  # PostgreSQL rejects U+0000
         )
         with self._database.reading() as session:
             found = session.execute(query).one_or_none()

@@ -32,8 +32,10 @@ async def check_fields(request: Request) -> None:
     """A dependency of all routes, which needs `ReportIgnoredFields`.
 
     Raises:
-        ProblemError: The request asks for a dry run that it would not get, or its body is unusable.
+        ProblemError: The request asks for a dry run that it would not get, or its path or body is unusable.
     """
+    if "%00" in request.scope["path"]:  # PostgreSQL would fail the query
+        raise _rejected("the path contains U+0000, which no name has: remove it")
     route: APIRoute = request.scope["route"]
     declared = {one.alias for one in get_flat_params(route.dependant) if isinstance(one.field_info, Query)}
     unknown = [(name, value) for name, value in request.query_params.multi_items() if name not in declared]

@@ -19,6 +19,7 @@ from identity.database import Database, Group, open_database
 from identity.engine import is_new, shown
 from identity.errors import DatabaseUnavailableError, DatabaseUrlError
 from identity.models import Model
+from identity.users import Users
 from stores import open_store
 from stores.messages import MessageStore
 from stores.sql_engine import parse_url
@@ -214,10 +215,13 @@ def test_errors_omit_the_sql_statement(database: Database, tmp_path: Path) -> No
     assert "SELECT" not in str(caught.value)
 
 
-def test_a_database_is_new_until_it_has_our_tables(tmp_path):
-    (tmp_path / "there.db").touch()
-    assert is_new(f"sqlite:///{tmp_path}/absent.db")
-    assert is_new(f"sqlite:///{tmp_path}/there.db")
-    open_database(f"sqlite:///{tmp_path}/there.db").close()
-    assert not is_new(f"sqlite:///{tmp_path}/there.db?timeout=1")
+def test_no_server_fails_on_a_login_with_a_null_character(both):
+    assert Users(both).authenticate("a\0", "password") is None
+
+
+def test_a_database_is_new_until_it_has_our_tables(server, open_it):
+    url = server.fresh()["url"]
+    assert [is_new(url), is_new(url)] == [True, True]
+    open_it(url)
+    assert not is_new(url)
     assert not is_new("sqlite:absent.db")

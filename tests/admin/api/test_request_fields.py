@@ -27,6 +27,10 @@ def test_no_spelling_of_a_dry_run_is_ignored(admin, services):
     assert admin.post("/blocked?dry_run=false", json=BLOCK).status_code == 201
 
 
+def test_a_null_character_in_a_path_is_rejected(admin):
+    assert [admin.delete(f"/users/{name}").status_code for name in ("a%00", "a%2500")] == [422, 404]
+
+
 def test_invalid_json_is_explained_and_not_quoted(admin):
     for body, kind, cause in (
         ('{\n"password": "hush",\n}', "json", "line 2, column 19: remove the trailing comma"),
