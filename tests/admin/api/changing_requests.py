@@ -149,4 +149,5 @@ def kafka_writes(services, cluster, fakes, monkeypatch):
     fakes.states.say(GATEWAY, STANDBY, SINK, WEBHOOK)
     fakes.states.clock.now += 600
     fakes.states.say(replace(GATEWAY, node="gw3", drain_rate=0.0, at_ms=round(1000 * fakes.states.clock.now)))
-    return kafka.write
+    yield kafka.write
+    fakes.cluster.traces.close()  # while their producer is still the mock

@@ -15,7 +15,7 @@ from schemathesis.specs.openapi.checks import response_schema_conformance
 from admin.api.app import PREFIX
 from admin.cluster.sinks import Sinks, SinkUrls
 from identity.settings import SETTINGS
-from tests.admin.api.changing_requests import EXAMPLES, Example, kafka_writes, operations
+from tests.admin.api.changing_requests import BLOCK, EXAMPLES, Example, kafka_writes, operations
 from tests.admin.api.conftest import PASSWORD
 
 __all__ = ["kafka_writes"]
@@ -92,6 +92,7 @@ def odd_changes():
             )
 
 
+@pytest.mark.long
 def test_long_and_odd_values_in_each_field(client):
     failures = []
     for request in (*odd_reads(client.app), *odd_changes()):
@@ -103,6 +104,13 @@ def test_long_and_odd_values_in_each_field(client):
                 f"{request.route} {reprlib.repr((request.parameters, request.body))}: {error!r:.200}"
             )
     assert not failures, "\n".join(failures)
+
+
+def test_values_that_no_database_or_page_can_hold_are_rejected(client):
+    for query in (f"to={10**30}", f"step={2**63 - 1}"):
+        assert client.get(f"/statistics?counter=a&{query}").status_code == 422
+    for odd in ({"expires_at_ms": 10**30}, {"expires_at_ms": 2**62}, {"reason": "\0"}):
+        assert client.post("/blocked", json=BLOCK | odd).status_code == 422
 
 
 @pytest.mark.parametrize(

@@ -116,7 +116,7 @@ def test_commands_record_their_changes_to_the_database(sluicemq, database):
     walk(sluicemq, database, ON_THE_DATABASE)
 
 
-@pytest.mark.integration
+@pytest.mark.long
 def test_commands_record_their_changes_to_kafka(sluicemq, database, kafka, unique, monkeypatch):
     topics = KafkaTopics(unique("audit"))
     monkeypatch.setenv("TB_KAFKA_SERVERS", kafka.bootstrap)
