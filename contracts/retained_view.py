@@ -11,13 +11,28 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 
-from contracts.publish_record import PublishRecord
+from contracts.publish_record import NO_PROPERTIES, PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.topic_index import TopicIndex
+from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _DELETIONS = 10_000
 """How many recent deletions are remembered, to recognize an older message that follows one."""
+_DELETION_BYTES = 16 << 20  # they have no payload, but a topic and properties
+_PAIR_BYTES = 160  # the memory of an empty user property
 _SPARE = 1_000  # outdated heap entries that are tolerated before a rebuild
+
+
+def charged_bytes(record: PublishRecord) -> int:
+    """What a retained message counts towards the quota; 0 for the broker's own statistics."""
+    if not record.client_id and record.topic.startswith(SYSTEM_PREFIX):
+        return 0
+    size, texts = len(record.payload), [record.topic, record.client_id]
+    if (properties := record.properties) is not NO_PROPERTIES:
+        size += len(properties.correlation_data or b"") + _PAIR_BYTES * len(properties.user_properties)
+        texts += properties.content_type or "", properties.response_topic or ""
+        texts += map("".join, properties.user_properties)
+    return size + len("".join(texts).encode())
 
 
 @dataclass(slots=True, eq=False)
@@ -38,6 +53,8 @@ class Retained:
     """The position of its record in `tbmq.msg.retained`."""
     subscriptions_read: tuple[int, ...]
     """As in `RetainedRecord`."""
+    size: int = 0
+    """Its `charged_bytes`."""
 
     @property
     def topic(self) -> str:
@@ -67,6 +84,9 @@ class RetainedView:
         self._highest: dict[int, int] = {}
         self._last_read: tuple[int, ...] = ()
         self._sequence = 0
+        self._deletion_bytes = 0
+        self.charged_messages = self.charged_bytes = 0
+        """What counts towards the quota."""
 
     def __len__(self) -> int:
         return len(self._index)
@@ -140,6 +160,9 @@ class RetainedView:
         held = Retained(
             message, record.partition, record.offset, self._sequence, expires_at, *position, self._last_read
         )
+        held.size = charged_bytes(message)
+        self.charged_messages += held.size > 0
+        self.charged_bytes += held.size
         self._index.put(record.topic, held)
         if expires_at is not None:
             self._expiring += 1
@@ -151,14 +174,17 @@ class RetainedView:
         self._forget(deletion.topic)
         self._index.remove(deletion.topic)
         self._deletions[deletion.topic] = deletion
-        if len(self._deletions) > _DELETIONS:
-            del self._deletions[next(iter(self._deletions))]
+        self._deletion_bytes += charged_bytes(deletion.record)
+        while len(self._deletions) > _DELETIONS or self._deletion_bytes > _DELETION_BYTES:
+            self._forget(next(iter(self._deletions)))
 
     def _forget(self, topic: str) -> None:
-        self._deletions.pop(topic, None)
-        held = self._index.get(topic)
-        if held is not None and held.expires_at_ms is not None:
-            self._expiring -= 1
+        if (deletion := self._deletions.pop(topic, None)) is not None:
+            self._deletion_bytes -= charged_bytes(deletion.record)
+        elif (held := self._index.get(topic)) is not None:
+            self._expiring -= held.expires_at_ms is not None
+            self.charged_messages -= held.size > 0
+            self.charged_bytes -= held.size
 
     def _rebuild(self) -> None:
         self._expiries = [

@@ -13,6 +13,7 @@ from math import ceil
 
 from contracts import typed_json
 from contracts.kafka_topics import validate_node
+from contracts.quotas import QuotaUsage
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import ContractError, RecordError
 
@@ -162,6 +163,8 @@ class GatewayState:
     """Those in the partitions that it owns; null from an edge or an older release."""
     drain_rate: float | None = None
     """Disconnects per second; 0 if it is not draining, null from a coordinator or an older release."""
+    quotas: tuple[QuotaUsage, ...] = ()
+    """Those that are nearly full."""
 
 
 @dataclass(frozen=True, slots=True)

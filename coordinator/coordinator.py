@@ -75,6 +75,7 @@ class Coordinator:
             publishing,
             lambda: sessions.liveness.live_nodes,
             lambda: sessions.owner.sessions,
+            sessions.owner.counts.usage,
             essential,
             checks,
             lambda: self._settings.store_id,
@@ -141,6 +142,7 @@ class Coordinator:
         self.delayed.start()
         try:
             await self.retained.start()
+            await self.publishing.count_delayed()
             if used := self.retained.view.used_offsets():
                 await self._check_offsets(used)
             self.intake.start()  # last: until now, other coordinators serve the edges better

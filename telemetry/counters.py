@@ -11,6 +11,7 @@ _DROPPED = (
     "forbidden_publishes",
     "unauthorized_publishes",
     "delayed_refused",
+    "retained_refused",
     "publishes_over_rate",
     "dropped_slow",
     "dropped_over_rate",
@@ -63,7 +64,7 @@ class Counters:
     delayed_accepted: int = 0
     """Delayed publishes accepted."""
     delayed_refused: int = 0
-    """Delayed publishes with an invalid interval or topic, or above the quota."""
+    """Delayed publishes with an invalid interval or topic, above the quota, or while they are switched off."""
     delayed_published: int = 0
     """Delayed messages published when due."""
     dropped_publishes: int = 0
@@ -98,6 +99,12 @@ class Counters:
     """Retained messages sent to new subscriptions, or queued for persistent sessions."""
     retained_put_right: int = 0
     """Retained messages appended again because an older one was written after them."""
+    retained_refused: int = 0
+    """Publishes rejected by the quota of retained messages."""
+    retained_not_stored: int = 0
+    """Messages above that quota that could not be rejected, and were published without RETAIN."""
+    subscriptions_over_quota: int = 0
+    """Filters rejected by a client's subscription quotas."""
     dropped_slow: int = 0
     """QoS 0 deliveries dropped because the client's socket was full."""
     dropped_over_rate: int = 0

@@ -30,6 +30,7 @@ _STYLES = {
     "rolling_over": "green",
     "standby": "green",
     "starting": "yellow",
+    "draining": "yellow",
 }
 _LABELS = {"living": "running", "silent": "unresponsive"}
 """For the states whose names in the API are not the standard terms."""
@@ -113,6 +114,8 @@ class Page:
 
 def _state(component: Node | RouterDetails | RouterInstance | SinkSummary | IntegrationSummary) -> Text:
     state = FAILING if component.failing and component.state in _STYLES else component.state
+    if state == "living" and isinstance(component, Node) and component.drain_rate:
+        state = "draining"
     text = plain(_LABELS.get(state) or state.replace("_", " "))
     text.stylize(_STYLES.get(state, _BAD))
     return text

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from admin.cluster.differences import differences
 from admin.cluster.integrations import current_worker, running_workers
+from admin.cluster.quotas import describe, nearly_full
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from admin.formatting import counted, duration, node_kind
 from contracts.state_record import COMBINED, COORDINATOR, EDGE, SESSION_SINK, FailingCheck, GatewayState
@@ -48,6 +49,7 @@ def problems(view: StateView) -> list[Problem]:
         _of_sinks,
         _of_integrations,
         _of_settings,
+        _of_quotas,
     )
     return [problem for source in sources for problem in source(view)]
 
@@ -208,6 +210,11 @@ def _of_integrations(view: StateView) -> Iterator[Problem]:
 def _of_settings(view: StateView) -> Iterator[Problem]:
     for name, kind, predicate in differences(view):
         yield _problem(name, kind, predicate)
+
+
+def _of_quotas(view: StateView) -> Iterator[Problem]:
+    for setting, usage in nearly_full(view).items():
+        yield Problem(f"The quota {setting}", "quota", f"{describe(usage)}.")
 
 
 def _name(state: GatewayState) -> str:

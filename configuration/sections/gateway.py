@@ -41,6 +41,10 @@ class MqttSection(Section):
 
     table = "gateway"
 
+    max_qos: Annotated[int, Field(ge=0, le=2)] = 2
+    """Highest QoS of publishes, wills and new subscriptions, announced as Maximum QoS. Use the same on all gateways."""
+    retain_available: bool = True
+    """Allow publishes and wills with RETAIN, announced as Retain Available. Use the same on all gateways."""
     max_in_flight: Annotated[int, Field(ge=1, le=65_535), Env("MQTT_MAX_IN_FLIGHT_MSGS")] = 1_000
     """Unacknowledged QoS 1 and 2 messages per client and direction, announced as Receive Maximum."""
     max_queued: Annotated[int, Field(ge=0), Env("MQTT_MAX_QUEUED_MSGS")] = 10_000
@@ -79,5 +83,7 @@ class TopicSection(Section):
     """Publish connects and disconnects under `$SYS`."""
     auto_subscribe: Any = ()
     """Subscriptions that every client gets on connecting, as a JSON list."""
+    delayed_available: bool = True
+    """Allow publishes to `$delayed/<seconds>/<topic>`. Use the same on all gateways."""
     exclusive_subscriptions: bool = False
     """Allow `$exclusive/<filter>`, which one client in the cluster holds at a time. Use the same on all gateways."""

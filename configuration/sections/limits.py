@@ -1,4 +1,4 @@
-"""An edge's rate limits, buffer limit and session lifetimes."""
+"""An edge's rate limits, buffer limit, subscription quotas and session lifetimes."""
 
 from __future__ import annotations
 
@@ -39,6 +39,12 @@ class LimitSection(Section):
     """Rate of new connections per address (IPv6: per /64); more are closed. Behind a proxy it needs `proxied`."""
     max_total_unsent_bytes: Annotated[int, Field(ge=65_536)] = 256 << 20
     """Bytes of QoS 0 messages buffered for all slow clients. Above it, those behind the longest lose theirs."""
+    max_subscriptions: Annotated[int, Field(ge=0)] = 100_000
+    """Subscriptions per client, unless its credentials have their own limit; more get 0x97. 0 for no limit."""
+    max_subscription_bytes: Annotated[int, Field(ge=0)] = 32 << 20
+    """Bytes of a client's subscriptions, each counted as its filter and the client id; 0 for no limit."""
+    max_filter_shapes: Annotated[int, Field(ge=0)] = 256
+    """Different arrangements of `+` and `#` in a client's filters; each slows all routing. 0 for no limit."""
     max_session_expiry: Annotated[
         int, Field(ge=0, le=NEVER), Env("MQTT_CLIENT_SESSION_EXPIRY_MAX_EXPIRY_INTERVAL")
     ] = 604_800

@@ -57,13 +57,19 @@ class CoordinatorSection(Section):
     """How a shared subscription chooses a member. Use the same on all coordinators."""
     share_strategies: Annotated[str, Env(separator=";")] = ""
     """Strategies by group, `group=strategy;group=strategy`. The group of `$queue/<filter>` is `$queue`."""
-    delayed_max: Annotated[int, Field(ge=0)] = 0
+    retained_max: Annotated[int, Field(ge=0)] = 500_000
+    """Retained messages in the cluster; those on further topics are rejected with 0x97. 0 for no limit."""
+    retained_max_bytes: Annotated[int, Field(ge=0)] = 256 << 20
+    """Bytes of retained messages, which every coordinator holds in memory; 0 for no limit."""
+    delayed_max: Annotated[int, Field(ge=0)] = 1_000_000
     """Pending `$delayed/<seconds>/<topic>` messages in the cluster; more are rejected with 0x97. 0 for no limit."""
+    delayed_max_bytes: Annotated[int, Field(ge=0)] = 1 << 30
+    """Bytes of pending delayed messages, as Kafka records; 0 for no limit."""
     presence: bool = False
     """Publish each change of a client's state on `$SYS/clients/<client>/state`, at QoS 1 and in order. Use the same on
     all coordinators."""
-    sessions_limit: Annotated[int, Field(ge=0), Env("MQTT_SESSIONS_LIMIT")] = 0
+    sessions_limit: Annotated[int, Field(ge=0), Env("MQTT_SESSIONS_LIMIT")] = 5_000_000
     """Sessions in the cluster, online or offline; 0 for no limit. New ones above it get CONNACK 0x97 (MQTT 3: code 3).
     Simultaneous connects may exceed it slightly. Use the same on all coordinators."""
-    applications_limit: Annotated[int, Field(ge=0), Env("MQTT_APPLICATION_CLIENTS_LIMIT")] = 0
-    """Persistent APPLICATION sessions in the cluster; 0 for no limit."""
+    applications_limit: Annotated[int, Field(ge=0), Env("MQTT_APPLICATION_CLIENTS_LIMIT")] = 10_000
+    """Persistent APPLICATION sessions in the cluster, each with a Kafka topic; 0 for no limit."""

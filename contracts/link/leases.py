@@ -89,6 +89,8 @@ class Committed(Event, frozen=True):
     """The edge may delete its spool up to this message."""
     has_delay_room: bool = True
     """False while the quota of delayed messages is used up. The edge then stops spooling them."""
+    has_retained_room: bool = True
+    """The same while that of retained messages is nearly full."""
 
 
 UNORDERED_KINDS = frozenset(

@@ -85,7 +85,8 @@ class Commits:
             )
         events = list(effects.events)
         if effects.results or effects.spooled:
-            events.append(Committed(effects.results, effects.spooled, self._publisher.has_delay_room))
+            room = self._publisher.has_delay_room, self._publisher.has_retained_room
+            events.append(Committed(effects.results, effects.spooled, *room))
         for event in events:
             value, headers = wrap(event, state.boot, epoch=state.epoch)
             transaction.produce(topics.events(node), value, b"", headers, 0)

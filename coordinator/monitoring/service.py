@@ -20,7 +20,7 @@ from coordinator.services import Answer, Peer
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio import OFFSET_BEGINNING, OFFSET_END
 from telemetry.health import CachedCheck, Check
-from telemetry.node.indicators import Indicators, round_trip_indicators
+from telemetry.node.indicators import Indicators, ReadQuotas, quota_indicators, round_trip_indicators
 from telemetry.node.status_reporter import StatusReporter
 
 
@@ -35,6 +35,7 @@ class MonitoringService:
         publishing: PublishingService,
         live_nodes: LiveNodes,
         sessions: Callable[[], int],
+        session_quotas: ReadQuotas,
         essential_topics: Sequence[str],
         checks: Mapping[str, Check],
         store_id: Callable[[], str | None],
@@ -71,6 +72,9 @@ class MonitoringService:
             },
         )
         self.indicators |= round_trip_indicators(counters, lambda: context.round_trip.seconds)
+        self.indicators |= quota_indicators(
+            counters, retained=retained.quota.usage, delayed=publishing.quota.usage, session=session_quotas
+        )
         self._reporter = StatusReporter(
             config,
             context.me[1],

@@ -10,12 +10,14 @@ from functools import partial
 
 from contracts import delayed_record, retained_record, session_event
 from contracts.link.port import InboundMessage, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
+from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
+from coordinator.publishing.delayed_quota import delayed_bytes
 from coordinator.publishing.records import Prepared, PublishRecords, retained_headers
+from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import RouteHeaders
 from kafkaio import KafkaError, Message
@@ -39,9 +41,15 @@ _ADDED_BYTES = 512  # headers may grow after an edge has accepted a message: the
 class BatchPublisher:
     """For one thread. Methods block, and raise `KafkaException` or `KafkaNotReadyError`; abort the transaction then."""
 
-    def __init__(self, context: CoordinatorContext, routes: RouteHeaders, delaying: DelayedPublisher) -> None:
+    def __init__(
+        self,
+        context: CoordinatorContext,
+        routes: RouteHeaders,
+        delaying: DelayedPublisher,
+        retained: RetainedQuota,
+    ) -> None:
         self._kafka, self._topics, self._partitioner = context.kafka, context.topics, context.partitioner
-        self._routes, self._delaying = routes, delaying
+        self._routes, self._delaying, self._retained = routes, delaying, retained
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
 
@@ -50,8 +58,13 @@ class BatchPublisher:
         """Whether the quota allows another delayed message."""
         return self._delaying.quota.has_room()
 
+    @property
+    def has_retained_room(self) -> bool:
+        """Whether the quota is far enough for an edge to acknowledge retained messages without asking."""
+        return not any(one.is_nearly_full for one in self._retained.usage())
+
     def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result | None]:
-        """Pass the barrier (I2), without side effects.
+        """Pass the barrier (I2) and the quotas. Room that is reserved for a retained message lapses if it is unused.
 
         Returns:
             For each message: what to `write`, why it is rejected, or None if its pending routes do not fit yet. Its
@@ -65,17 +78,21 @@ class BatchPublisher:
             [(one.topic, one.qos, size) for one, size in zip(messages, sizes, strict=True)]
         )
         outcomes: list[Prepared | Result | None] = []
-        delayed = 0
+        delayed = delayed_size = 0
         for message, size, routes in zip(messages, sizes, found, strict=True):
             if size > self._max_bytes:
                 outcomes.append(
                     Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
                 )
             elif message.topic.startswith(DELAYED_PREFIX):
-                outcomes.append(self._delay(message, delayed))
-                delayed += isinstance(outcomes[-1], Prepared)
+                wanted = delayed + 1, delayed_size + delayed_bytes(message)
+                outcomes.append(self._delay(message, *wanted))
+                if isinstance(outcomes[-1], Prepared):
+                    delayed, delayed_size = wanted
             elif isinstance(routes, RoutesTooLargeError):
                 outcomes.append(None)
+            elif message.retain and not self._retained.admit(message):
+                outcomes.append(RETAINED_QUOTA_EXCEEDED)
             else:
                 read = self._routes.subscriptions_read if message.retain else None
                 outcomes.append(
@@ -123,7 +140,8 @@ class BatchPublisher:
         headers = retained_headers(headers, self._routes.subscriptions_read)
         self._retain(transaction, record.key() or b"", record.value(), headers, position_of(record))
 
-    def _delay(self, message: InboundMessage, earlier: int) -> Prepared | Result:
+    def _delay(self, message: InboundMessage, count: int, size: int) -> Prepared | Result:
+        """`count` and `size` include the earlier delayed messages of its batch."""
         try:
             if isinstance(message, SpooledMessage):
                 return Prepared(message, slot=self._delaying.slot(message.topic, message.published_at_ms))
@@ -132,7 +150,7 @@ class BatchPublisher:
             return Result(str(error))
         return (
             Prepared(message, slot=slot)
-            if self._delaying.quota.has_room(earlier + 1)
+            if self._delaying.quota.has_room(count, size)
             else DELAYED_QUOTA_EXCEEDED
         )
 
@@ -140,7 +158,7 @@ class BatchPublisher:
         message, routes, _, slot, version = prepared
         topic, key, headers, partition = self._records.of(message, routes, slot, version)
         if slot is not None:
-            self._delaying.quota.reserve(key)
+            self._delaying.quota.reserve(key, delayed_bytes(message))
         transaction.produce(topic, message.payload, key, headers, partition, delivered)
 
     def _retain(

@@ -14,13 +14,16 @@ from collections.abc import Callable
 from functools import partial
 
 from contracts.link.port import FENCED, InboundMessage, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
+from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from contracts.record_sizes import record_bytes, room_for_routes
+from coordinator.allowance import StillLoadingError
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher
+from coordinator.publishing.delayed_quota import delayed_bytes
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.postponed import PostponedPublishes
 from coordinator.publishing.records import Prepared, PublishRecords, retained_headers
+from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header
@@ -34,6 +37,10 @@ Release = Callable[[list[InboundMessage]], None]
 _new_tuple = tuple.__new__  # a named tuple's own constructor takes twice as long
 
 
+class _NoRoomError(Exception):
+    """The quota of retained messages rejects the message."""
+
+
 class Publisher:
     """Runs in the event loop."""
 
@@ -43,6 +50,7 @@ class Publisher:
         make_barrier: Callable[[Release], LogBarrier[InboundMessage]],
         routes: PendingRoutes,
         retained: RetainedWriter,
+        retained_quota: RetainedQuota,
         delaying: DelayedPublisher,
         fenced: FencedWriter,
     ) -> None:
@@ -51,7 +59,7 @@ class Publisher:
         self._barrier = make_barrier(self._release)
         self.publish = self._barrier.enter
         """See `Link.publish`. The edge has validated the topic."""
-        self._fenced = fenced
+        self._fenced, self._retained_quota = fenced, retained_quota
         # By connection id: how many messages each producer has, and which ones wait for the appends.
         self._appending: dict[str, int] = {}
         self._committing: dict[str, int] = {}
@@ -82,7 +90,7 @@ class Publisher:
                     ready.extendleft(reversed(postponed.resume_or_add(message)))
                 elif message.is_withdrawn() or connection_id in superseded:
                     message.settle(FENCED)
-                elif is_delayed and not self._delaying.quota.has_room():
+                elif is_delayed and not self._delaying.quota.admits(message):
                     message.settle(DELAYED_QUOTA_EXCEEDED)
                 elif message.exchange or connection_id in committing:
                     self._commit(self._prepare(message, is_delayed=is_delayed))
@@ -94,10 +102,24 @@ class Publisher:
                 self._is_full = True
                 self._appender.when_room(self._append_ready)
                 return
-            except RoutesTooLargeError as error:
-                postponed.add(message, error.room)
-            except KafkaException as error:
-                message.settle(Result(error.args[0].str()))
+            except (RoutesTooLargeError, StillLoadingError, _NoRoomError, KafkaException) as error:
+                self._postpone_or_reject(message, error)
+
+    def _postpone_or_reject(self, message: InboundMessage, error: Exception) -> None:
+        if isinstance(error, RoutesTooLargeError):
+            self._postponed.add(message, error.room)
+        elif isinstance(error, StillLoadingError):
+            self._postponed.add_until(message, lambda: not error.allowance.is_loading)
+        elif isinstance(error, _NoRoomError):
+            message.settle(RETAINED_QUOTA_EXCEEDED)
+        else:
+            message.settle(Result(error.args[0].str()))
+
+    def _reserve_retained(self, message: InboundMessage) -> bool:
+        """Whether the message keeps its RETAIN flag; raises `_NoRoomError` or `StillLoadingError`."""
+        if not self._retained_quota.admit(message, can_wait=True):
+            raise _NoRoomError
+        return message.retain
 
     def _routes_header(self, message: InboundMessage) -> Header | None:
         try:
@@ -110,10 +132,10 @@ class Publisher:
 
     def _append(self, message: InboundMessage) -> None:
         routes, version = self._routes_header(message), self._routes.version(message.qos)
-        topic, key, headers, partition = self._records.of(message, routes, None, version)
         retained = None
-        if message.retain:  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
+        if message.retain and self._reserve_retained(message):  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
             retained = retained_headers(message.headers, self._retained.read_header())
+        topic, key, headers, partition = self._records.of(message, routes, None, version)
         appended = partial(self._appended, message, retained)
         self._appender.append(topic, message.payload, key, headers, appended, partition)
 
@@ -140,7 +162,7 @@ class Publisher:
             self._settle(message, Result(), error)
 
         self._appender.append(topic, message.payload, key, headers, appended, partition)
-        quota.reserve(key)
+        quota.reserve(key, delayed_bytes(message))
 
     def _settle(self, message: InboundMessage, result: Result, error: KafkaError | None) -> None:
         connection_id = message.connection_id
@@ -155,12 +177,11 @@ class Publisher:
     def _prepare(self, message: InboundMessage, *, is_delayed: bool) -> Prepared:
         if is_delayed:
             slot = self._delaying.slot(message.topic)
-            self._delaying.quota.reserve(slot.key)
+            self._delaying.quota.reserve(slot.key, delayed_bytes(message))
             return Prepared(message, slot=slot)
-        read = self._retained.read_header() if message.retain else None
-        return Prepared(
-            message, self._routes_header(message), read, version=self._routes.version(message.qos)
-        )
+        routes = self._routes_header(message)
+        read = self._retained.read_header() if message.retain and self._reserve_retained(message) else None
+        return Prepared(message, routes, read, version=self._routes.version(message.qos))
 
     def _commit(self, prepared: Prepared) -> None:
         connection_id = prepared.message.connection_id

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from functools import partial
+from itertools import islice
 
 from contracts import probe_record
 from contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds, RecoverExchanges
@@ -25,7 +26,7 @@ from coordinator.retained.service import RetainedService
 from coordinator.services import Answer, Peer
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.barrier import LogBarrier
-from kafkaio.batches import Batch
+from kafkaio.batches import Batch, last_per_key
 from kafkaio.end_offsets import EndOffsets
 from kafkaio.offsets import first_ends
 from kafkaio.records import record_headers
@@ -43,7 +44,9 @@ class PublishingService:
         kafka, topics, partitions = context.kafka, context.topics, context.partitions
         self._context, self._subscriptions = context, subscriptions
         self._followed: list[str] = []
-        self.quota = DelayedQuota(context.config.delayed_max)
+        self.quota = DelayedQuota(context.config.delayed_max, max_bytes=context.config.delayed_max_bytes)
+        self.quota.allowance.is_loading = self.quota.is_limited
+        self._retained_quota = retained.quota
         self._delaying = DelayedPublisher(
             TopicPartitioner(context.partitioner.rules, partitions[topics.delayed]), self.quota
         )
@@ -59,6 +62,7 @@ class PublishingService:
             ),
             subscriptions.pending,
             retained.writer,
+            retained.quota,
             self._delaying,
             self.fenced,
         )
@@ -87,24 +91,40 @@ class PublishingService:
 
     def batch_publisher(self, is_stopping: Callable[[], bool]) -> BatchPublisher:
         """A publisher for a thread. Call this in the event loop."""
-        return BatchPublisher(self._context, self._subscriptions.route_headers(is_stopping), self._delaying)
+        return BatchPublisher(
+            self._context,
+            self._subscriptions.route_headers(is_stopping),
+            self._delaying,
+            self._retained_quota,
+        )
 
     def start(self) -> None:
-        """Start counting delayed messages, and reading probe answers; raises `KafkaNotReadyError`.
+        """Start reading probe answers; raises `KafkaNotReadyError`.
 
         Call `probing.start` once the node serves: the first answer announces ROUTED.
         """
         context, topics = self._context, self._context.topics
-        if context.config.delayed_max:  # only a limit is worth reading all delayed messages
-            starts = dict.fromkeys(range(context.partitions[topics.delayed]), 0)
-            self._followed.append(topics.delayed)
-            LogTail(context.reader, topics.delayed, starts, self.quota.take).start()
         if context.has_edge:
             self.fenced.start()
         else:
             downlink = topics.downlink(context.node)
             self._followed.append(downlink)
             context.reader.follow(downlink, first_ends(context.kafka, downlink, 1), self._read_answers)
+
+    async def count_delayed(self) -> None:
+        """Load the delayed messages' quota, then follow their log; raises `KafkaNotReadyError`."""
+        if not self.quota.is_limited:  # only a limit is worth reading all delayed messages
+            return
+        context, topic = self._context, self._context.topics.delayed
+        starts = dict.fromkeys(range(context.partitions[topic]), 0)
+        # Batch by batch, because the waiting payloads need not fit into memory.
+        tail = LogTail(
+            context.reader, topic, starts, self.quota.take, lambda batches: last_per_key(islice(batches, 1))
+        )
+        await tail.load()
+        self.quota.allowance.is_loading = False
+        self._followed.append(topic)
+        tail.start()
 
     async def stop(self) -> None:
         """Stop all threads. Messages that have not passed the barrier stay unsettled."""

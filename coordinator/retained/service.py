@@ -19,6 +19,7 @@ from contracts.retained_view import RetainedView
 from coordinator.context import CoordinatorContext
 from coordinator.retained.compaction import compact_retained
 from coordinator.retained.queued_copies import QueuedCopies
+from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.reads import PeerReads, ReadSources
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
@@ -42,11 +43,14 @@ class RetainedService:
         topic, counters, services = context.topics.retained, context.counters, context.services
         partitions = context.partitions[topic]
         self.view = RetainedView()
+        config = context.config
+        self.quota = RetainedQuota(self.view, config.retained_max, config.retained_max_bytes, counters)
+        self.quota.allowance.is_loading = True
         self.writer = RetainedWriter(topic, context.appender, subscriptions_read)
         self._publishes = context.topics.publishes
         recent = RecentSubscriptions()
         repairs = Repairs(self.writer, counters, lambda node: node == context.node or node in services.peers)
-        self._updates = ViewUpdates(self.view, repairs, recent, counters)
+        self._updates = ViewUpdates(self.view, self.quota, repairs, recent, counters)
         starts = dict.fromkeys(range(partitions), 0)
         self._tail = LogTail(context.reader, topic, starts, self._updates.take, compact_retained)
         self._barrier = LogBarrier(context.kafka, topic, partitions, self._tail, _call_each)

@@ -9,6 +9,7 @@ from contracts import retained_record
 from contracts.retained_record import RetainedRecord
 from contracts.retained_view import RetainedEffect, RetainedView
 from contracts.wall_clock import epoch_ms
+from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
 from kafkaio import Message
@@ -25,9 +26,15 @@ class ViewUpdates:
     """The view's only writer."""
 
     def __init__(
-        self, view: RetainedView, repairs: Repairs, recent: RecentSubscriptions, counters: Counters
+        self,
+        view: RetainedView,
+        quota: RetainedQuota,
+        repairs: Repairs,
+        recent: RecentSubscriptions,
+        counters: Counters,
     ) -> None:
         self._view, self._repairs, self._recent, self._counters = view, repairs, recent, counters
+        self._quota = quota
         self._is_live = False
         self._stale_at_load: set[str] = set()
         self._loop = asyncio.get_running_loop()
@@ -43,7 +50,7 @@ class ViewUpdates:
                 self._counters.poison_records += 1
                 log.warning("Skipping retained record %d:%d: %s", *position_of(message), error)
                 continue
-            verdict = self._view.take(record, now_ms, position_of(message))
+            verdict = self._quota.take(record, now_ms, position_of(message))
             if self._is_live:
                 self._react(record, verdict)
             elif verdict is RetainedEffect.STALE:
@@ -55,6 +62,7 @@ class ViewUpdates:
     def start(self) -> None:
         """The log is loaded: repair every topic that ends with a stale record, and begin to expire messages."""
         self._is_live = True
+        self._quota.allowance.is_loading = False
         while self._stale_at_load:
             if (current := self._view.winner(self._stale_at_load.pop())) is not None:
                 self._repairs.restore(current)
@@ -88,6 +96,6 @@ class ViewUpdates:
             self._timer = self._loop.call_later(min(wait, _LONGEST_TIMER), self._expire)
 
     def _expire(self) -> None:
-        for tombstone in self._view.expire(epoch_ms()):
+        for tombstone in self._quota.expire(epoch_ms()):
             self._repairs.expired(tombstone)
         self._schedule_expiry()

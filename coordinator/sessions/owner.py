@@ -13,9 +13,10 @@ from collections.abc import Collection
 from typing_extensions import override
 
 from contracts.consumer_groups import sessions_group
-from contracts.session_census import Census, decode
+from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
+from coordinator.sessions.counts import SessionCounts
 from coordinator.sessions.fences import Fences
 from coordinator.sessions.liveness import Liveness
 from coordinator.sessions.losses import NodeFences
@@ -25,12 +26,9 @@ from coordinator.sessions.quotas import Quotas
 from coordinator.sessions.returns.scheduler import ReturnScheduler
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
-from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
@@ -41,36 +39,6 @@ _GATHER = 0.05  # … up to this many seconds
 _IDLE = 0.5  # seconds that a poll may wait; only timers and stopping depend on it
 _SOON = 0.1  # the same while a timer or a loss is near
 _READING = 0.02  # and while a share member's queue is being read
-_ANSWER = 2.0  # seconds; the owner's thread waits for it
-
-
-class SessionCountReader:
-    """Reads the other owners' session counts from the metadata of the group's offsets. For one thread."""
-
-    def __init__(self, kafka: Kafka, group: str, topic: str, partitions: int) -> None:
-        """Takes the owners' group and its topic."""
-        # Not read_committed: a dead owner's open transaction must not delay every CONNECT.
-        self._consumer = new_consumer(kafka, {"group.id": group, "isolation.level": "read_uncommitted"})
-        self._topic, self._partitions = topic, partitions
-        self._round_trip = round_trip(kafka)
-
-    def read(self, without: Collection[int]) -> Census:
-        """The session count of all partitions except these.
-
-        Raises:
-            KafkaException: Kafka does not answer.
-        """
-        places = [
-            TopicPartition(self._topic, number) for number in range(self._partitions) if number not in without
-        ]
-        if not places:
-            return Census()
-        found = self._consumer.committed(places, timeout=self._round_trip.limit(_ANSWER))
-        return sum((decode(place.metadata or "") for place in found), Census())
-
-    def close(self) -> None:
-        """Disconnect."""
-        self._consumer.close()
 
 
 class Owner(GroupRole[OwnedPartition]):
@@ -102,14 +70,11 @@ class Owner(GroupRole[OwnedPartition]):
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
         self._has_presence = config.presence
         self._liveness, self._transactions, self._fences = liveness, transactions, fences
-        self._quotas: Quotas | None = None
-        self._counts: SessionCountReader | None = None
-        self._elsewhere = Census()
+        self._quotas = Quotas(config.sessions_limit, config.applications_limit)
+        limits = Census(config.sessions_limit, config.applications_limit)
+        self.counts = SessionCounts(kafka, group, requests, counts[requests], limits)
         self.sessions = 0
         """In this owner's partitions, as of its last batch. Any thread may read it."""
-        if config.sessions_limit or config.applications_limit:
-            self._quotas = Quotas(config.sessions_limit, config.applications_limit)
-            self._counts = SessionCountReader(kafka, group, requests, counts[requests])
         spec = GroupSpec(
             name="Session owner",
             kafka=kafka,
@@ -131,8 +96,7 @@ class Owner(GroupRole[OwnedPartition]):
         self._returns.close()
         self._fences.close()
         self._node_fences.close()
-        if self._counts is not None:
-            self._counts.close()
+        self.counts.close()
 
     @override
     def load(self, takeover: Takeover) -> OwnedPartition:
@@ -158,8 +122,9 @@ class Owner(GroupRole[OwnedPartition]):
         partitions = batch.states.values()
         self._begin_losses(partitions)
         self._repair(batch)
-        if batch.records:
-            self._count(partitions)
+        self.counts.update(
+            {one.number: one.ownership.census for one in partitions}, has_events=bool(batch.records)
+        )
         now_ms, decided_at = epoch_ms(), time.monotonic()
         decided: Decided = []
         reads = self._returns.results()
@@ -211,15 +176,6 @@ class Owner(GroupRole[OwnedPartition]):
                 owned.take_over_from(absent)
 
     def _sessions_besides(self, owned: OwnedPartition, partitions: Collection[OwnedPartition]) -> Census:
-        if self._quotas is None:
-            return self._elsewhere
-        return sum((other.ownership.census for other in partitions if other is not owned), self._elsewhere)
-
-    def _count(self, partitions: Collection[OwnedPartition]) -> None:
-        """Read the other owners' session counts."""
-        if self._counts is None:
-            return
-        try:
-            self._elsewhere = self._counts.read({owned.number for owned in partitions})
-        except KafkaException as error:
-            log.warning("Cannot count the cluster's sessions; using the last count: %s", error)
+        return sum(
+            (other.ownership.census for other in partitions if other is not owned), self.counts.elsewhere
+        )

@@ -83,6 +83,7 @@ from contracts.session_record import (
 )
 from contracts.shared_record import is_group
 from coordinator.sessions.commands import changed, reply
+from coordinator.sessions.deadlines import push_deadline
 from coordinator.sessions.effects import (
     Answer,
     Clear,
@@ -400,6 +401,11 @@ class Ownership:
                 most, room = most - 1, room - _published_bytes(ended)
         return effects
 
+    def _is_expiry(self, entry: tuple[int, str]) -> bool:
+        at_ms, client_id = entry
+        session = self._sessions.get(client_id)
+        return session is not None and session.expires_at_ms == at_ms
+
     @property
     def processes(self) -> set[Process]:
         """The incarnations that hold a session here, or wait for one."""
@@ -626,7 +632,9 @@ class Ownership:
         if session.state != OFFLINE:
             self._held.setdefault((session.node, session.boot), set()).add(client_id)
         elif session.expires_at_ms is not None:
-            heapq.heappush(self._expiries, (session.expires_at_ms, client_id))
+            push_deadline(
+                self._expiries, (session.expires_at_ms, client_id), len(self._sessions), self._is_expiry
+            )
         if session.pending is not None:
             self._waiting.add(client_id)
 

@@ -13,6 +13,7 @@ from dataclasses import replace
 from contracts.session_event import WillBegun
 from contracts.session_record import StoredWill, will_key
 from contracts.will_record import Will
+from coordinator.sessions.deadlines import push_deadline
 from coordinator.sessions.effects import PublishWill, Store
 
 
@@ -98,7 +99,13 @@ class StoredWills:
     def _put(self, client_id: str, stored: StoredWill) -> None:
         self._wills.setdefault(client_id, {})[stored.connection] = stored
         if stored.due_at_ms is not None:
-            heapq.heappush(self._due, (stored.due_at_ms, client_id, stored.connection))
+            entry = stored.due_at_ms, client_id, stored.connection
+            push_deadline(self._due, entry, len(self._wills), self._is_scheduled)
+
+    def _is_scheduled(self, entry: tuple[int, str, str]) -> bool:
+        at_ms, client_id, connection = entry
+        stored = self.of(client_id, connection)
+        return stored is not None and stored.due_at_ms == at_ms
 
     def _remove(self, client_id: str, connection: str) -> StoredWill | None:
         wills = self._wills.get(client_id, {})

@@ -26,7 +26,7 @@ from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing
 from telemetry.announcements import announce
-from telemetry.node.indicators import Indicators
+from telemetry.node.indicators import Indicators, quota_indicators
 from telemetry.stall_watchdog import StallWatchdog, freeze_limit
 
 if TYPE_CHECKING:
@@ -108,6 +108,7 @@ class Edge:
         )
         self.listeners = Listeners(config, connect, counters, config.max_packet_size, config.connection_rates)
         drain = self.sessions.drain
+        link_indicators |= quota_indicators(counters, subscription=self.subscribing.quota.usage)
         link_indicators |= Indicators(
             counters,
             dependencies={"drain": drain.failure},

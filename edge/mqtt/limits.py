@@ -34,6 +34,10 @@ class ServerLimits:
     """Seconds from the connection's start to a complete CONNECT."""
     strict_3_1_client_id: bool = True
     """Whether MQTT 3.1 clients are held to ids of 1 to 23 characters."""
+    maximum_qos: int = 2
+    """The highest QoS of a client's publishes and will."""
+    retain_available: bool = True
+    """Whether they may have RETAIN."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -203,7 +203,7 @@ class OrderedServerConnection(ServerConnection):
         repeated, self._repeated = self._repeated, None
         try:
             if isinstance(repeated, Publish):
-                self._on_publish(repeated)
+                self._dispatch[PacketType.PUBLISH](self, repeated)
             elif repeated is not None:
                 self._on_pubrel(repeated)
             elif self._backlog:
@@ -350,7 +350,7 @@ class OrderedServerConnection(ServerConnection):
             packet = READERS[kind](first, body, self._version)
         backlog.popleft()
         self._backlog_bytes -= len(body) + _OVERHEAD
-        self._handlers[kind](self, packet)
+        self._dispatch[kind](self, packet)
         return decoded
 
     def _is_unanswered(self, packet_id: int) -> bool:

@@ -6,6 +6,7 @@ releases and the in-flight window are handled internally.
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cache
 from typing import ClassVar
 
 from edge.mqtt.connection import Connection
@@ -88,6 +89,14 @@ class ServerConnection(Connection):
         self._is_bridge = False
         maximum = min(limits.maximum_packet_size, limits.maximum_held_bytes)  # until `accept`
         super().__init__(session, maximum, ProtocolVersion.V3_1_1, State.AWAITING_CONNECT)
+        if limits.maximum_qos < 2 or not limits.retain_available:
+            self._dispatch = self._restricted_handlers()
+
+    @classmethod
+    @cache
+    def _restricted_handlers(cls) -> dict[int, Handler]:
+        """A second table, so that a server with all features checks nothing."""
+        return {**cls._handlers, PacketType.PUBLISH: cls._on_restricted_publish}
 
     # Time -------------------------------------------------------------------------------------------------------------
 
@@ -139,6 +148,8 @@ class ServerConnection(Connection):
                 self._response_client_id = packet.client_id
         else:
             self._check_client_id(packet)
+        if packet.will is not None:
+            self._check_supported(packet.will)  # [MQTT-3.2.2-12], [MQTT-3.2.2-13]
         self._is_bridge = packet.is_bridge
         self._needs_client_id = not packet.client_id
         self._keep_alive = packet.keep_alive
@@ -166,6 +177,18 @@ class ServerConnection(Connection):
             raise RemoteProtocolError(
                 ReasonCode.PAYLOAD_FORMAT_INVALID, "the will payload is marked as UTF-8 but is not"
             )
+
+    def _check_supported(self, message: Publish | Will) -> None:
+        if message.qos > (maximum := self.limits.maximum_qos):
+            raise RemoteProtocolError(ReasonCode.QOS_NOT_SUPPORTED, f"the maximum QoS is {maximum}")
+        if message.retain and not self.limits.retain_available:
+            raise RemoteProtocolError(ReasonCode.RETAIN_NOT_SUPPORTED, "retained messages are switched off")
+
+    def _on_restricted_publish(self, packet: Publish) -> None:
+        # A resumed session completes the exchanges that it began under other limits [MQTT-4.4.0-1].
+        if self._inbound.get(packet.packet_id) is None:
+            self._check_supported(packet)  # sections 3.2.2.3.4 and 3.2.2.3.5
+        self._on_publish(packet)
 
     def _check_client_id(self, packet: Connect) -> None:
         """MQTT 3.x: 3.1 has ids of 1 to 23 characters; 3.1.1 an empty one only with Clean Session."""
@@ -300,6 +323,8 @@ class ServerConnection(Connection):
             assigned_client_identifier=assigned_client_id if self._needs_client_id else None,
             server_keep_alive=self._server_keep_alive,  # [MQTT-3.1.2-21]
             receive_maximum=limits.receive_maximum if limits.receive_maximum < _UNLIMITED else None,
+            maximum_qos=limits.maximum_qos if limits.maximum_qos < 2 else None,  # [MQTT-3.2.2-9]
+            retain_available=None if limits.retain_available else 0,
             maximum_packet_size=limits.maximum_packet_size,
             topic_alias_maximum=limits.topic_alias_maximum or None,
             response_information=self._response_information(assigned_client_id),

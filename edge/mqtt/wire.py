@@ -37,6 +37,7 @@ class Wire:
     """
 
     __slots__ = (
+        "_dispatch",
         "_events",
         "_frame_flags",
         "_framer",
@@ -55,6 +56,7 @@ class Wire:
     _handlers: ClassVar[dict[int, Handler]]
 
     def __init__(self, maximum_packet_size: int, version: ProtocolVersion, state: State) -> None:
+        self._dispatch = self._handlers
         self._framer = Framer(maximum_packet_size)
         self._version = version
         self._frame_flags = 0
@@ -121,7 +123,7 @@ class Wire:
     def _read_frames(self) -> None:
         """Handle all packets that are complete and may be read in this state."""
         next_frame = self._framer.next_frame
-        handlers = self._handlers
+        handlers = self._dispatch
         try:
             while self._receivable:
                 frame = next_frame()

@@ -69,6 +69,7 @@ COUNTED = (
             "unauthorized": "unauthorized_publishes",
             "rate": "publishes_over_rate",
             "delay": "delayed_refused",
+            "retained": "retained_refused",
         },
         "reason",
     ),
@@ -133,6 +134,12 @@ COUNTED = (
         "Retained messages appended again because an older one was written after them.",
         "retained_put_right",
     ),
+    Counted(
+        "retained_not_stored",
+        "Messages published without RETAIN because the quota was used up.",
+        "retained_not_stored",
+    ),
+    Counted("subscriptions_over_quota", "Filters rejected by a client's quotas.", "subscriptions_over_quota"),
     Counted(
         "intake_records",
         "Records read from edges' uplinks and from the inbox.",

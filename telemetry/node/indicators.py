@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from prometheus_client.registry import Collector
 
+from contracts.quotas import QuotaUsage
 from telemetry.counters import Counters
 from telemetry.health import Check
+
+ReadQuotas = Callable[[], Sequence[QuotaUsage]]
 
 
 @dataclass(frozen=True)
 class Indicators:
-    """Checks may run in any thread; `gauges` and `status` are read in the event loop."""
+    """Checks may run in any thread; `gauges`, `status` and `quotas` are read in the event loop."""
 
     counters: Counters
     components: Mapping[str, Check] = field(default_factory=dict)
@@ -26,6 +30,7 @@ class Indicators:
     status: Mapping[str, Callable[[], Any]] = field(default_factory=dict)
     """By the field names of `GatewayState`."""
     collectors: Sequence[Collector] = ()
+    quotas: Sequence[ReadQuotas] = ()
 
     def __or__(self, other: Indicators) -> Indicators:
         """Those of two roles in one process, which share their counters."""
@@ -36,6 +41,7 @@ class Indicators:
             {**self.gauges, **other.gauges},
             {**self.status, **other.status},
             [*self.collectors, *other.collectors],
+            [*self.quotas, *other.quotas],
         )
 
 
@@ -46,3 +52,13 @@ def round_trip_indicators(counters: Counters, seconds: Callable[[], float]) -> I
         gauges={"kafka_round_trip_seconds": seconds},
         status={"kafka_round_trip_ms": lambda: round(1_000 * seconds(), 1)},
     )
+
+
+def quota_indicators(counters: Counters, **kinds: ReadQuotas) -> Indicators:
+    """Quotas in the status record, and the fullest of each kind as the gauge `<kind>_quota_ratio`."""
+    gauges = {f"{kind}_quota_ratio": partial(_highest_ratio, read) for kind, read in kinds.items()}
+    return Indicators(counters, gauges=gauges, quotas=list(kinds.values()))
+
+
+def _highest_ratio(read: ReadQuotas) -> float:
+    return max((one.ratio for one in read()), default=0.0)

@@ -175,6 +175,7 @@ class StatusReporter:
             messages=rates,
             cpu_percent=cpu_percent,
             memory_bytes=resident_bytes(),
+            quotas=tuple(one for read in self._indicators.quotas for one in read() if one.is_nearly_full),
             failing=() if is_stopped else self._health.failing(),
             # Counters at zero would double an idle edge's traffic.
             counters={name: count for name, count in state.counters.items() if count or state.role != EDGE},

@@ -98,6 +98,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the spool is {{ $value | humanizePercentage }} full"
           description: A full spool stops acknowledgements. Restore the link, or raise SLUICEMQ_SPOOL_MAX_BYTES.
+      - alert: SluiceMQQuotaIsNearlyFull
+        expr: >-
+          sluicemq_gateway_retained_quota_ratio >= 0.8 or sluicemq_gateway_delayed_quota_ratio >= 0.8
+          or sluicemq_gateway_session_quota_ratio >= 0.8 or sluicemq_gateway_subscription_quota_ratio >= 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: a quota is {{ $value | humanizePercentage }} full"
+          description: Run sluicemq status, which names the quota and its setting. What exceeds it is rejected.
+      - alert: SluiceMQMessagesAreNotRetained
+        expr: increase(sluicemq_gateway_retained_not_stored_total[10m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has no room for retained messages whose senders cannot be told"
+          description: Delete retained messages, or raise SLUICEMQ_RETAINED_MAX or SLUICEMQ_RETAINED_MAX_BYTES.
       - alert: SluiceMQRouterIsBehind
         expr: max without (instance) (sluicemq_gateway_router_backlog_records) > 50000
         for: 2m

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 class Admission:
     """Passes a publish to the ingress, or counts and rejects it."""
 
-    def __init__(self, ingress: Ingress, counters: Counters) -> None:
+    def __init__(self, ingress: Ingress, counters: Counters, *, may_delay: bool) -> None:
+        self._may_delay = may_delay
         self._ingress = ingress
         self._counters = counters
         self._loop = asyncio.get_running_loop()
@@ -40,7 +41,12 @@ class Admission:
             and not self._is_permitted(connection, permissions, packet)
         ):
             return
-        if packet.topic[:1] == "$" and (reason := self._check_reserved(connection, packet.topic)) is not None:
+        if packet.topic[:1] != "$":
+            self._ingress.submit(connection, packet)
+        elif not self._may_delay and packet.topic.startswith(DELAYED_PREFIX):
+            self._counters.delayed_refused += 1
+            self._deny(connection, packet, ReasonCode.TOPIC_NAME_INVALID)
+        elif (reason := self._check_reserved(connection, packet.topic)) is not None:
             self._ingress.reject(connection, packet, reason)
         else:
             self._ingress.submit(connection, packet)

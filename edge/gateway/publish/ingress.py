@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 
 from contracts.link.port import FENCED, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
+from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
 from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
@@ -117,7 +117,8 @@ class Ingress:
             return
         if result == DELAYED_QUOTA_EXCEEDED:
             self._counters.delayed_refused += 1
-            message.reason = _expressible(message.connection, ReasonCode.QUOTA_EXCEEDED)
+        elif result == RETAINED_QUOTA_EXCEEDED:
+            self._counters.retained_refused += 1
         else:
             log.warning(
                 "Rejected a publish of %r on %r: %s",
@@ -127,7 +128,7 @@ class Ingress:
                 extra={"client": message.client_id, "topic": message.topic},
             )
             self._counters.refused_publishes += 1
-            message.reason = ReasonCode.QUOTA_EXCEEDED  # disconnects an MQTT 3 client
+        message.reason = ReasonCode.QUOTA_EXCEEDED  # disconnects an MQTT 3 client
 
     def _is_oversize(self, message: PendingPublish) -> bool:
         """User properties are larger as headers than in the packet."""

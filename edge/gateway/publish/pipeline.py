@@ -65,7 +65,7 @@ class PublishPipeline:
     ) -> None:
         self._session_events, self._spool = session_events, context.spool
         self.ingress = Ingress(context, tracing, watchdog, offsets.published)
-        self.admission = Admission(self.ingress, context.counters)
+        self.admission = Admission(self.ingress, context.counters, may_delay=context.config.delayed_available)
         self.probes = Probes(context.link)
 
     def release(self, connection: Connection, packet_id: int) -> None:

@@ -113,4 +113,6 @@ class GatewayConfig(
             maximum_queued_bytes=self.max_queued_bytes,
             keep_alive_cap=self.keep_alive_max,
             connect_timeout=self.connect_timeout,
+            maximum_qos=self.max_qos,
+            retain_available=self.retain_available,
         )

@@ -60,8 +60,8 @@ class Spool:
         self.on_fatal = on_fatal or (lambda error: log.error("The spool has stopped", exc_info=error))
         self.is_draining = False
         """Whether an incarnation forwards the messages."""
-        self.has_delay_room = True
-        """Whether the cluster's quota allowed more delayed messages at the last commit."""
+        self.has_delay_room = self.has_retained_room = True
+        """Whether the cluster's quotas had room for such messages at the last commit."""
         self._max_bytes, self._keeps_qos2 = max_bytes, keeps_qos2
         self._writer = SpoolWriter(self.backlog, max_bytes, self.on_fatal)
         self.exchanges = SpooledExchanges(self._writer, self.notes)
@@ -102,11 +102,13 @@ class Spool:
 
     def accepts(self, message: InboundMessage) -> bool:
         """False for a message that needs the cluster's answer, and for the edge's own statistics."""
-        if message.exchange:
+        if message.exchange and not self._keeps_qos2:
             # If PUBREC is lost and the client resends to another node, only the cluster can detect the duplicate (I5).
-            return self._keeps_qos2
+            return False
         if message.topic.startswith(DELAYED_PREFIX):
             return self.has_delay_room
+        if message.retain and message.qos and not self.has_retained_room:
+            return False
         return not message.topic.startswith(BROKERS)
 
     def publish(self, message: InboundMessage) -> None:

@@ -55,7 +55,7 @@ class SpoolingUplink(UplinkWriter):
     def close(self) -> None:
         """End the incarnation. What is spooled goes to the next one; all else that waits is settled with `FENCED`."""
         self._stop_drain()
-        self._spool.has_delay_room = True  # nobody is left to ask
+        self._spool.has_delay_room = self._spool.has_retained_room = True  # nobody is left to ask
         waiting = [*self._uncommitted.values(), *(one.done for _, _, one in self._queue if one.done)]
         self._uncommitted.clear()
         self._queue.clear()
@@ -81,6 +81,7 @@ class SpoolingUplink(UplinkWriter):
     @override
     def committed(self, event: Committed) -> None:
         self._spool.has_delay_room = event.has_delay_room
+        self._spool.has_retained_room = event.has_retained_room
         if event.spooled is not None and self._drain is not None:
             self._drain.committed(event.spooled)
         super().committed(event)

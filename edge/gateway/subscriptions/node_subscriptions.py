@@ -22,6 +22,7 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
+from edge.gateway.subscriptions.quota import SubscriptionQuota
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
@@ -53,7 +54,8 @@ class NodeSubscriptions:
         config, link = context.config, context.link
         self._link, self._watchdog = link, watchdog
         self._queues = WorkQueues()
-        self._registry = registry = Registry(local, offsets, ShareMembers(link), retained)
+        self.quota = SubscriptionQuota(config, local, context.counters)
+        self._registry = registry = Registry(local, offsets, ShareMembers(link), retained, self.quota)
         self._writer = writer = SubscriptionWriter(config.node, link, events)
         self._exclusive = Exclusive(
             link, registry, writer, self._revoke, is_enabled=config.exclusive_subscriptions
@@ -160,6 +162,7 @@ class NodeSubscriptions:
 
         self._registry.retained.left(connection)
         self._queues.abandon_acknowledgements(connection)
+        self._queues.then(connection, partial(self.quota.forget, connection))
         left = partial(self._registry.shares.when_left, connection.client_id, done)
         self._for_held_filters(
             connection, release, partial(self._writer.when_written, connection.client_id, left)

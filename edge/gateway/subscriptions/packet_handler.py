@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from contracts import session_event
@@ -100,11 +100,12 @@ class PacketHandler:
         *,
         by_administrator: bool,
     ) -> None:
-        """Queue a SUBSCRIBE. Access rules and denied filters do not apply to an administrator.
+        """Queue a SUBSCRIBE. Access rules, denied filters and quotas do not apply to an administrator.
 
         Without an `answer` the client's next publishes do not wait for it, so it does not wait for floors either.
         """
-        wanted = packet.subscriptions
+        highest = connection.core.limits.maximum_qos  # [MQTT-3.2.2-10]
+        wanted = [one if one.qos <= highest else replace(one, qos=highest) for one in packet.subscriptions]
         filters = [one.filter for one in wanted]
         identifier = next(iter(packet.properties.subscription_identifiers), None)
         reasons = [one.qos for one in wanted]
@@ -130,10 +131,7 @@ class PacketHandler:
             self._writer.report_removed(connection, removed, removals.expect)
 
     def _subscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
-        for part in parts:
-            if not part.request.by_administrator:
-                asked = part.request.filters[part.span]
-                part.reject({**self._denied.among(asked), **unauthorized(connection, asked)})
+        self._check(connection, [part for part in parts if not part.request.by_administrator])
         filters = _accepted(parts)
         groups = [filter for filter in filters if is_application_share(connection, filter)]
         claims = [filter for filter in filters if is_exclusive(filter)]
@@ -155,6 +153,14 @@ class PacketHandler:
             part.reject(dict.fromkeys(groups + claims, ReasonCode.UNSPECIFIED_ERROR))
         self._add_all(connection, parts, done)
         return None
+
+    def _check(self, connection: Connection, parts: list[_Part]) -> None:
+        for part in parts:
+            asked = part.request.filters[part.span]
+            part.reject({**self._denied.among(asked), **unauthorized(connection, asked)})
+        excess = self._registry.quota.excess(connection, _accepted(parts))
+        for part in parts:
+            part.reject(excess)
 
     def _add_all(self, connection: Connection, parts: list[_Part], done: Done) -> None:
         def reported(result: Result) -> None:

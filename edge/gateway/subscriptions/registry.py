@@ -10,6 +10,7 @@ from contracts.subscription_record import APPLICATION_KIND
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from edge.gateway.subscriptions.quota import SubscriptionQuota
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.writer import kind_of
@@ -28,6 +29,7 @@ class Registry:
     offsets: DeduplicationOffsets
     shares: ShareMembers
     retained: RetainedDelivery
+    quota: SubscriptionQuota
 
     def get(self, connection: Connection, filter: str) -> Subscription | None:
         """A connection's subscription to exactly this filter."""
@@ -35,8 +37,11 @@ class Registry:
 
     def add(self, connection: Connection, wanted: session_event.Subscription) -> None:
         """Start delivering a filter, or replace its options."""
+        is_new = not self.local.holds(connection, wanted.filter)
         if self.local.add(connection, wanted.filter, Subscription.of(wanted)):
             self.offsets.hold(wanted.filter)
+        if is_new:
+            self.quota.changed(connection, wanted.filter, 1)
         if is_application_share(connection, wanted.filter):
             self.shares.join(connection, wanted.filter, wanted.qos)
 
@@ -44,6 +49,7 @@ class Registry:
         """Stop delivering a held filter [MQTT-3.10.4-2]."""
         if self.local.remove(connection, filter):
             self.offsets.forget(filter)
+        self.quota.changed(connection, filter, -1)
         self.retained.ended(connection, filter)
         if is_application_share(connection, filter):
             self.shares.leave(connection, filter)

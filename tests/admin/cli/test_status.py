@@ -259,3 +259,11 @@ def test_a_security_warning_is_shown_without_changing_the_exit_status(monkeypatc
     exit_status, text = run(fakes, monkeypatch, "--once")
     assert exit_status == 0
     assert "0.0.0.0:1883 without authentication" in text
+
+
+def test_a_draining_node_says_so():
+    fakes = whole()
+    fakes.states.say(replace(GATEWAY, drain_rate=5.0))
+    rows = [line.split()[:2] for line in shown(fakes)]
+    assert ["gw1", "draining"] in rows
+    assert ["gw2", "running"] in rows

@@ -15,17 +15,20 @@ from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
 from contracts.retained_record import subscriptions_header
+from contracts.retained_view import RetainedView
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.exchange_search import ExchangeSearch
+from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from kafkaio.clients import new_transactional_producer
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
+from telemetry.counters import Counters
 from tests.nodes import Cluster
 
 pytestmark = pytest.mark.integration
@@ -47,7 +50,12 @@ def batch_publisher(cluster, delayed_max=0):
         version=(),
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
-    return BatchPublisher(context, routes, DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max)))
+    return BatchPublisher(
+        context,
+        routes,
+        DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max)),
+        RetainedQuota(RetainedView(), 0, 0, Counters()),
+    )
 
 
 def publish(cluster, producer, messages):

@@ -4,6 +4,7 @@ import asyncio
 from types import SimpleNamespace
 from unittest.mock import patch
 
+from configuration.sections.node import CoordinatorSection
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
@@ -71,7 +72,13 @@ class FakeCoordinator:
         topics = KafkaTopics()
         self.services, self.appender, self.counters = Services(), FakeAppender(), Counters()
         context = SimpleNamespace(
-            **vars(self), node="c1", kafka="", reader=None, topics=topics, partitions={topics.retained: 1}
+            **vars(self),
+            node="c1",
+            config=CoordinatorSection(),
+            kafka="",
+            reader=None,
+            topics=topics,
+            partitions={topics.retained: 1},
         )
         with patch.multiple(service, LogBarrier=FakeBarrier, LogTail=FakeTail):
             self.service = service.RetainedService(context, dict)

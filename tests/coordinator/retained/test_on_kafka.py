@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 from confluent_kafka import Message, TopicPartition
 
+from configuration.sections.node import CoordinatorSection
 from contracts import publish_record, retained_record
 from contracts.partitioner import partition_of
 from contracts.publish_record import MessageProperties, PublishRecord
@@ -50,6 +51,7 @@ class Node:
         self.appender = Appender(cluster.kafka)
         self.counters = Counters()
         context = SimpleNamespace(
+            config=CoordinatorSection(),
             node=node,
             kafka=cluster.kafka,
             reader=SharedReader(cluster.kafka, "state", STATE_SETTINGS),

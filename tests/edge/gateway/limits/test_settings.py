@@ -19,7 +19,11 @@ def test_nothing_is_limited_by_default() -> None:
     plain = config()
     rates = (plain.incoming_rate, plain.outgoing_rate, plain.stored_rate, plain.total_rate)
     assert rates == ((), (), (), ())
-    assert (plain.sessions_limit, plain.applications_limit, plain.connection_rates) == (0, 0, None)
+    assert (plain.sessions_limit, plain.applications_limit, plain.connection_rates) == (
+        5_000_000,
+        10_000,
+        None,
+    )
     assert plain.longest_sessions == ExpiryLimits(604_800, 604_800)
 
 

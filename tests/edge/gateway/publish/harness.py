@@ -10,9 +10,11 @@ from types import SimpleNamespace
 from confluent_kafka import KafkaError
 
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from contracts.retained_view import RetainedView
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.publisher import Publisher
+from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.limits.rate import Rate
@@ -131,6 +133,7 @@ class Setting:
     ):
         self.kafka, self.connection, self.counters = FakeKafka(), FakeConnection(), Counters()
         self.routes, self.quota = PendingRoutes(), DelayedQuota(2)
+        self.retained = RetainedQuota(RetainedView(), 100, 0, self.counters)
         self.waiting = []  # at the barrier
         self.events, self.logged = [], []  # session events, and their callbacks
         self.fenced = []  # prepared messages for a transaction, and their callbacks
@@ -142,6 +145,7 @@ class Setting:
             "max_held_bytes": max_held,
             "connection": "unused",
             "max_packet_size": MAX_PACKET_BYTES,
+            "delayed_available": True,
             "check_payload_format": False,
         }
         self.pipeline = PublishPipeline(
@@ -169,6 +173,7 @@ class Setting:
             self._barrier,
             self.routes,
             RetainedWriter("retained", self.kafka, lambda: {0: 5, 1: 6}),
+            self.retained,
             DelayedPublisher(context.partitioner, self.quota),
             SimpleNamespace(superseded=(), write=lambda _, *write: self.fenced.append(write)),
         )

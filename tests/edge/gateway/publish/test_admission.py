@@ -18,6 +18,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from identity.answers import Rules
 from identity.rules import Permissions
 from tests.edge.gateway.publish.harness import Setting
+from tests.live.peers import eventually
 
 
 @pytest.mark.parametrize(
@@ -237,3 +238,27 @@ async def test_an_idle_gateway_accepts_a_qos_0_publish_larger_than_the_clients_b
     setting.ingress._budgets._progress_at -= 60
     setting.publish(0, 0, bytes(2 << 20))
     assert len(setting.waiting) == 1
+
+
+@pytest.mark.parametrize("version", [ProtocolVersion.V5, ProtocolVersion.V3_1_1])
+async def test_delayed_publishing_can_be_switched_off(version):
+    setting = Setting(delayed_available=False)
+    client, invalid = setting.connection, ReasonCode.TOPIC_NAME_INVALID
+    client.version = version
+    setting.publish(1, topic="$delayed/5/a")
+    expected = ([(1, invalid)], None) if version is ProtocolVersion.V5 else ([], invalid)
+    assert (client.confirmed, client.ended_for) == expected
+    assert (setting.waiting, setting.counters.delayed_refused) == ([], 1)
+
+
+async def test_beyond_a_small_allowance_publishes_wait_in_order_for_the_quota_to_load():
+    setting = Setting()
+    setting.retained.allowance.is_loading = True
+    for number in (1, 2, 3):
+        setting.publish(number, payload=b"%d" % number, topic=f"t{number}", retain=number < 3)
+    setting.release()
+    assert [value for value, *_ in setting.kafka.appended] == [b"1"]
+    setting.retained.allowance.is_loading = False
+    await eventually(lambda: setting.waiting, "the retry")
+    setting.release()
+    assert [value for value, *_ in setting.kafka.appended] == [b"1", b"2", b"3"]

@@ -3,6 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
+from configuration.sections.limits import LimitSection
 from contracts.link.port import Result
 from contracts.link.publishing import GetPublishEnds, PublishEnds
 from contracts.subscription_record import SubscriptionRecord, decode, decode_key, encode_key, encode_value
@@ -29,7 +30,7 @@ async def idle():
 
 
 class FakeClient:
-    history = last_sent = held_messages = None
+    history = last_sent = held_messages = max_subscriptions = None
 
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"
@@ -138,26 +139,27 @@ class Connections(set):
         return next((one for one in self if one.client_id == client_id), None)
 
 
-def edge_context(link, *, exclusive):
+def edge_context(link, *, exclusive, **limits):
     config = SimpleNamespace(
         node="gw1",
         denied_filters="nobody",
         denied_reason=0x87,
         exclusive_subscriptions=exclusive,
+        **dict(LimitSection(**limits)),
     )
-    return SimpleNamespace(config=config, link=link)
+    return SimpleNamespace(config=config, link=link, counters=Counters())
 
 
 class Harness:
     """The node gw1. `told` has its session events."""
 
-    def __init__(self, *, exclusive=False, is_remote=False):
+    def __init__(self, *, exclusive=False, is_remote=False, **limits):
         self.coordinator = FakeCoordinator()
         self.log = LoggingLink(self.coordinator, is_remote)
         self.told, self.local, self.connections = [], LocalSubscriptions(), Connections()
         self.watchdog = SimpleNamespace(check=lambda: None)
         parts = self.local, DeduplicationOffsets(), self.connections, self, self.watchdog, NothingRetained()
-        self.subscribing = NodeSubscriptions(edge_context(self.log, exclusive=exclusive), *parts)
+        self.subscribing = NodeSubscriptions(edge_context(self.log, exclusive=exclusive, **limits), *parts)
 
     def ask(self, client, *filters):
         """Send a SUBSCRIBE at QoS 1."""

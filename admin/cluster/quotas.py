@@ -1,0 +1,42 @@
+"""The quotas that running nodes report as nearly full; pure."""
+
+from __future__ import annotations
+
+from admin.cluster.states import ALIVE, StateView
+from admin.formatting import size
+from contracts import quotas
+from contracts.quotas import QuotaUsage
+
+_SUBJECTS = {
+    quotas.RETAINED: "retained messages",
+    quotas.RETAINED_BYTES: "retained messages",
+    quotas.DELAYED: "delayed messages",
+    quotas.DELAYED_BYTES: "delayed messages",
+    quotas.SESSIONS: "sessions",
+    quotas.APPLICATIONS: "APPLICATION sessions",
+    quotas.SUBSCRIPTIONS: "subscriptions",
+    quotas.SUBSCRIPTION_BYTES: "subscriptions",
+    quotas.SHAPES: "filter shapes",
+}
+
+
+def nearly_full(view: StateView) -> dict[str, QuotaUsage]:
+    """By setting, the highest usage that a node reports."""
+    reported = [one for state, seen in view.gateways() if seen.liveness == ALIVE for one in state.quotas]
+    reported.sort(key=lambda one: (one.setting, one.ratio))
+    return {one.setting: one for one in reported if one.setting in _SUBJECTS}
+
+
+def describe(usage: QuotaUsage) -> str:
+    """The state of a quota and the remedy, without a full stop."""
+    used, limit = (
+        size(one) if usage.setting.endswith("_BYTES") else f"{one:,}" for one in (usage.used, usage.limit)
+    )
+    whose, remedy = "", "remove some"
+    if usage.client_id is not None:
+        whose, remedy = f" of client {usage.client_id!r}", "check the client"
+    state = "full" if usage.ratio >= 1 else "nearly full"
+    return (
+        f"The quota of {_SUBJECTS[usage.setting]}{whose} is {state} ({used} of {limit}), and what exceeds it is"
+        f" rejected: {remedy}, or raise {usage.setting}"
+    )
