@@ -23,6 +23,7 @@ from identity.block_list import Block, Subject
 from identity.blocked import BlockedClients
 from identity.credentials import BasicCredentials, ScramCredentials
 from identity.database import Database, open_database
+from identity.limits import Limits
 from identity.passwords import hash_password, scram_verifiers
 from identity.stored_credentials import StoredCredentials
 from identity.unauthorized import UnauthorizedClients
@@ -138,6 +139,23 @@ async def test_changes_apply_to_open_connections(start: Starting, url: str, data
         await asyncio.wait([peer.client.ended])
     assert await answer(gw1, V5, **ANN) == ReasonCode.BANNED
     assert await answer(gw1, V3_1_1, **ANN) == 5
+
+
+async def test_credentials_are_limited_disabled_and_enabled(start, url, database):
+    stored = StoredCredentials(database)
+    _, gw1 = await start("gw1", database=url)
+    first, second = [await Peer.connect(gw1, V5, name, **ANN) for name in ("c1", "c2")]
+    stored.change_limits("ann", lambda _: Limits(1, "2:3600", 1))
+    await within(asyncio.wait([second.client.ended]))
+    assert await answer(gw1, V5, **ANN) == ReasonCode.QUOTA_EXCEEDED
+    assert [await first.publish("up/ann/1") == 0x97 for _ in range(3)] == [False, False, True]
+    subscribed = await within(first.client.subscribe(Subscription("down/a", 1), Subscription("down/b", 1)))
+    stored.set_enabled("ann", False)
+    await within(asyncio.wait([first.client.ended]))
+    assert await answer(gw1, V5, **ANN) == ReasonCode.BAD_USER_NAME_OR_PASSWORD
+    stored.set_enabled("ann", True)
+    assert await answer(gw1, V5, **ANN) == 0
+    assert subscribed == (1, ReasonCode.QUOTA_EXCEEDED)
 
 
 async def packet_of(raw: Raw) -> Packet:
