@@ -97,6 +97,8 @@ async def gateway_process(cluster, settings):
         address, cluster.kafka, settings={"TB_KAFKA_TOPIC_PREFIX": cluster.topics.prefix, **settings}
     )
     process = await asyncio.create_subprocess_exec(
+        # The cap counts stacks. At 8 MiB each, the threads that end after start-up would leave room for the flood.
+        *("sh", "-c", 'ulimit -s 1024 && exec "$@"', "sh"),
         *part.command,
         env=os.environ | part.environment | {"MALLOC_ARENA_MAX": "2"},
         stdout=asyncio.subprocess.PIPE,
@@ -125,7 +127,7 @@ async def test_a_gateway_under_a_memory_cap_survives_ten_times_its_quotas(cluste
     }
     async with gateway_process(cluster, settings) as (process, address):
         faulty, other = await Peer.connect(address), await Peer.connect(address)
-        # The cap counts the stacks of threads, so wait for the intake and the scheduler, which start last.
+        # Wait for the intake and the scheduler, which start last.
         produce(cluster, ("$delayed/0/started", "1", {"retain": "1"}))
         await eventually(
             lambda: any(one.topic == "started" for one in committed(cluster, cluster.topics.retained)),
