@@ -71,5 +71,5 @@ class CoordinatorSection(Section):
     sessions_limit: Annotated[int, Field(ge=0), Env("MQTT_SESSIONS_LIMIT")] = 5_000_000
     """Sessions in the cluster, online or offline; 0 for no limit. New ones above it get CONNACK 0x97 (MQTT 3: code 3).
     Simultaneous connects may exceed it slightly. Use the same on all coordinators."""
-    applications_limit: Annotated[int, Field(ge=0), Env("MQTT_APPLICATION_CLIENTS_LIMIT")] = 10_000
+    applications_limit: Annotated[int, Field(ge=0), Env("MQTT_APPLICATION_CLIENTS_LIMIT")] = 50_000
     """Persistent APPLICATION sessions in the cluster, each with a Kafka topic; 0 for no limit."""

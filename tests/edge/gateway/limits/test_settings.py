@@ -21,7 +21,7 @@ def test_nothing_is_limited_by_default() -> None:
     assert rates == ((), (), (), ())
     assert (plain.sessions_limit, plain.applications_limit, plain.connection_rates) == (
         5_000_000,
-        10_000,
+        50_000,
         None,
     )
     assert plain.longest_sessions == ExpiryLimits(604_800, 604_800)
