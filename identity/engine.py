@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Callable
 from importlib.resources import files
 from pathlib import Path
 
@@ -15,6 +16,8 @@ from identity.models import RevisionRow
 from stores import sql_engine
 from stores.open import MYSQL_SCHEMES, SQL_SCHEMES
 
+VERSION_TABLE = "identity_version"
+"""Not Alembic's default, since a session store may share the database."""
 _MIGRATION_LOCK = 0x51_1D  # arbitrary, but the same in every process
 _OWNER_ONLY = 0o600
 
@@ -56,10 +59,19 @@ def is_new(url: str) -> bool:
     Raises:
         DatabaseUnavailableError: The database is unavailable.
     """
+    return _ask(url, lambda: sql_engine.lacks_table(url, RevisionRow.__tablename__))
+
+
+def needs_migration(url: str) -> bool:
+    """Whether `create` would change its schema. Otherwise like `is_new`."""
+    return _ask(url, lambda: sql_engine.needs_migration(url, files("identity.migrations"), VERSION_TABLE))
+
+
+def _ask(url: str, question: Callable[[], bool]) -> bool:
     if url.partition("://")[0].lower() not in (*SQL_SCHEMES, *MYSQL_SCHEMES):
         return False  # `create` says what is wrong with it
     try:
-        return sql_engine.lacks_table(url, RevisionRow.__tablename__)
+        return question()
     except exc.SQLAlchemyError as error:
         raise DatabaseUnavailableError(shown(url), sql_engine.reason(error)) from None
 

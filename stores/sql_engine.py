@@ -15,6 +15,8 @@ from typing import Any
 
 from alembic import command
 from alembic.config import Config
+from alembic.runtime.migration import MigrationContext
+from alembic.script import ScriptDirectory
 from sqlalchemy import Connection, Engine, create_engine, event, exc, inspect, make_url, text
 from sqlalchemy.engine import URL, ExceptionContext
 
@@ -31,6 +33,7 @@ _DRIVERS = {
     "postgresql": "postgresql+psycopg",
     **dict.fromkeys(("mysql", "mariadb", "mariadb+pymysql"), "mysql+pymysql"),  # this dialect detects MariaDB
 }
+_URL_ERRORS = (exc.ArgumentError, ValueError, ModuleNotFoundError)
 _migrating = threading.Lock()
 """Alembic uses module-level state, so a process can run only one migration at a time."""
 
@@ -87,19 +90,38 @@ def lacks_table(url: str, table: str) -> bool:
         SQLAlchemyError: The database is unavailable.
     """
     try:
-        parsed = parse_url(url)
-        if parsed.drivername != "sqlite":
-            engine = server(parsed)
-        elif os.path.isfile(parsed.database or ""):  # noqa: PTH113 - Path raises for a folder without access
-            engine = create_engine(
-                parsed, connect_args={"timeout": _WAIT_SECONDS}
-            )  # `sqlite` would turn on WAL
-        else:
-            return True
-    except (exc.ArgumentError, ValueError, ModuleNotFoundError):
+        with _unchanged(url) as connection:
+            return connection is None or not inspect(connection).has_table(table)
+    except _URL_ERRORS:
         return False
+
+
+def needs_migration(url: str, scripts: Traversable, version_table: str) -> bool:
+    """Whether `migrate` has work to do. Otherwise like `lacks_table`."""
     try:
-        return not inspect(engine).has_table(table)
+        with _unchanged(url) as connection, _in_folder(scripts) as folder:
+            if connection is None:
+                return True
+            context = MigrationContext.configure(connection, opts={"version_table": version_table})
+            return context.get_current_revision() != ScriptDirectory(str(folder)).get_current_head()
+    except _URL_ERRORS:
+        return False
+
+
+@contextmanager
+def _unchanged(url: str) -> Iterator[Connection | None]:
+    """A connection that creates and configures nothing; None for a missing file."""
+    parsed = parse_url(url)
+    if parsed.drivername != "sqlite":
+        engine = server(parsed)
+    elif os.path.isfile(parsed.database or ""):  # noqa: PTH113 - Path raises for a folder without access
+        engine = create_engine(parsed, connect_args={"timeout": _WAIT_SECONDS})  # `sqlite` would turn on WAL
+    else:
+        yield None
+        return
+    try:
+        with engine.connect() as connection:
+            yield connection
     finally:
         engine.dispose()
 

@@ -93,10 +93,15 @@ def open_or_create(url: str) -> Database:
 def dry_run_database(url: str) -> Iterator[str]:
     """The URL for a dry run: that of a temporary database, if opening the given one would create it."""
     from identity.database import open_database
-    from identity.engine import is_new, location
+    from identity.engine import is_new, location, needs_migration
 
     with plain_errors():
         exists = not is_new(url)
+        if exists and needs_migration(url):
+            raise UsageError(
+                f"The database at {location(url)} is of another release, and a dry run does not migrate it: "
+                "upgrade it first with any other command, such as `credentials list`."
+            )
     if exists:
         yield url
         return

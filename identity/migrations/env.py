@@ -2,12 +2,12 @@
 
 from alembic import context
 
+from identity.engine import VERSION_TABLE
 from identity.models import Model
 
 context.configure(
     connection=context.config.attributes["connection"],
     target_metadata=Model.metadata,
-    # A separate version table, since a session store may share the database.
-    version_table="identity_version",
+    version_table=VERSION_TABLE,
 )
 context.run_migrations()

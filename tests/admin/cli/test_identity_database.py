@@ -3,6 +3,10 @@
 import sqlite3
 from contextlib import closing
 
+from alembic import command
+
+from identity.database import open_database
+
 
 def test_a_new_database_is_announced_and_a_dry_run_creates_none(sluicemq, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -26,3 +30,16 @@ def test_a_backup_leaves_an_unrelated_database_untouched(sluicemq, tmp_path):
             )
     assert (other.read_bytes(), other.stat().st_mode) == before
     assert list(tmp_path.iterdir()) == [other]
+
+
+def test_a_dry_run_migrates_no_database(sluicemq, tmp_path, monkeypatch):
+    old, upgrade = tmp_path / "old.db", command.upgrade
+    with monkeypatch.context() as patched:
+        patched.setattr(command, "upgrade", lambda config, _head: upgrade(config, "0004"))
+        open_database(f"sqlite:///{old}").close()
+    before = old.read_bytes()
+    line = f"blocked import {sluicemq.file('b.csv', 'value', 'pump-7')} --database sqlite:///{old} --dry-run"
+    assert "migrat" in sluicemq.fails(line, status=2)
+    assert old.read_bytes() == before
+    sluicemq.works(f"blocked list --database sqlite:///{old}")
+    sluicemq.works(line)
