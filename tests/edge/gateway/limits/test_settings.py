@@ -15,7 +15,7 @@ def config(**fields: object) -> GatewayConfig:
     return GatewayConfig(node="gw1", kafka="none", **fields)  # type: ignore[arg-type]
 
 
-def test_nothing_is_limited_by_default() -> None:
+def test_by_default_sessions_are_limited_and_rates_are_not() -> None:
     plain = config()
     rates = (plain.incoming_rate, plain.outgoing_rate, plain.stored_rate, plain.total_rate)
     assert rates == ((), (), (), ())
