@@ -13,6 +13,7 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, delete, func, or_, select
 
+from identity.changes import MOST_ITEMS
 from identity.database import BATCH_ROWS, Database
 from identity.models import AuditRow
 
@@ -20,8 +21,6 @@ DEFAULT_DAYS = 365.0
 CLI, API, CONSOLE = "cli", "api", "console"
 _LONGEST = 1_000
 """Characters of one value."""
-MOST_ITEMS = 100
-"""Of one list in the details."""
 _SUMMARY = "summary"
 """Stored among the details, where earlier releases show and search it too. It is a list of one sentence, which
 tells it from a query parameter of this name in their entries."""

@@ -8,9 +8,8 @@ from itertools import islice
 
 from sqlalchemy import delete, insert, select
 
-from identity.audit import MOST_ITEMS
 from identity.block_list import Block, Subject
-from identity.changes import record_change
+from identity.changes import MOST_ITEMS, record_change
 from identity.credentials_row import key_of
 from identity.database import BATCH_ROWS, Database, Group, delete_rows
 from identity.errors import EntryNotFoundError

@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 
+MOST_ITEMS = 100
+"""Of one list in an entry's details."""
 Recorder = Callable[[str, Mapping[str, object]], None]
 """Stores a summary and its details. It must not raise, because the change has happened."""
 

@@ -90,7 +90,7 @@ class Committed(Event, frozen=True):
     has_delay_room: bool = True
     """False while the quota of delayed messages is used up. The edge then stops spooling them."""
     has_retained_room: bool = True
-    """The same while that of retained messages is nearly full."""
+    """False while the quota of retained messages is nearly full. The edge then spools only those at QoS 0."""
 
 
 UNORDERED_KINDS = frozenset(

@@ -60,7 +60,7 @@ class BatchPublisher:
 
     @property
     def has_retained_room(self) -> bool:
-        """Whether the quota is far enough for an edge to acknowledge retained messages without asking."""
+        """Whether the quota has enough room for an edge to acknowledge retained messages without asking."""
         return not any(one.is_nearly_full for one in self._retained.usage())
 
     def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result | None]:

@@ -8,7 +8,7 @@ from itertools import islice
 
 from configuration.rates import parse_windows
 from identity.answers import Rules
-from identity.changes import record_change
+from identity.changes import MOST_ITEMS, record_change
 from identity.credentials import Credentials
 from identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
 from identity.imports.disk_collections import DiskList
@@ -16,7 +16,6 @@ from identity.limits import LABELS, Limits
 from identity.rules import EVERYTHING, Action, patterns_of
 from sluicemq.formats.topics import covers
 
-_AUDITED_ITEMS = 100
 _CLIENT_FIELDS = {
     "client_id": "client id",
     "username": "user name",
@@ -42,10 +41,10 @@ class ImportReport:
             summary,
             added=self.added,
             replaced=self.replaced,
-            names=list(islice(names, _AUDITED_ITEMS)),
+            names=list(islice(names, MOST_ITEMS)),
             widened_count=len(self.widened),
-            widened=self.widened[:_AUDITED_ITEMS],
-            warnings=self.warnings[-_AUDITED_ITEMS:],  # the last ones count the unrestricted credentials
+            widened=self.widened[:MOST_ITEMS],
+            warnings=self.warnings[-MOST_ITEMS:],  # the last ones count the unrestricted credentials
         )
 
 
