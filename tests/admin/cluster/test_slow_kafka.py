@@ -10,7 +10,6 @@ from admin.clients.follower import UNREACHABLE, UP
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.cluster.nodes import nodes_of
 from bench.relay import KafkaRelay
-from contracts import state_record
 from contracts.publish_record import PublishRecord
 from telemetry.health import Health
 from tests.live.peers import Peer, eventually, within
@@ -31,7 +30,7 @@ async def test_the_administration_starts_and_works(cluster, start):
             assert (found.nodes.living, found.sessions.total) in ((1, 1), (1, 2)), found.warnings
             places = {(topic.name, 0) for topic in cluster.topics.shared()}
             assert observed.kafka.bounds(places).keys() == places
-            observed.forget(state_record.gateway_key("retired"))
+            observed.forget_node("retired")
 
     def command(clients):
         follower, states = clients.view.follower, set()
