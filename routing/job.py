@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
+from py4j.java_gateway import java_import  # type: ignore[import-untyped]
 from pyspark import SparkFiles
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
@@ -77,6 +78,14 @@ _SPARK_SETTINGS: dict[str, str | int | float | bool | None] = {
     "spark.kafka.consumer.cache.evictorThreadRunInterval": "5s",
     # Otherwise each query has its own class loader, and Spark and the JIT compile the same code for each generation.
     "spark.sql.artifact.isolation.enabled": False,
+    # The default starts `readlink` sixteen times for a query. A checkpoint is local, and has a single writer.
+    "spark.sql.streaming.checkpointFileManagerClass": (
+        "org.apache.spark.sql.execution.streaming.checkpointing.FileSystemBasedCheckpointFileManager"
+    ),
+    # One task, not one for each slot, hands over a small route table.
+    "spark.sql.leafNodeDefaultParallelism": 1,
+    # Lets a query use the code that `rehearse` has compiled, although its stages have other numbers.
+    "spark.sql.codegen.useIdInClassName": False,
 }
 
 
@@ -273,6 +282,23 @@ def prepare_query(
     return PreparedQuery(writer.start, skipped.advance if skipped else None)
 
 
+def rehearse(spark: SparkSession, settings: Settings, plan: QueryPlan) -> None:
+    """Load the table on a standby. With a small one, also build and compile the plan for its shapes, on no records.
+
+    The table itself cannot be kept for a takeover: a query must read it after `source_ends`, or it could miss a fence.
+    """
+    rows = _read_routes(spark, settings, plan)
+    if plan.has_small_table:
+        schema = stream_publishes(spark, settings.kafka, settings.topics, bounded=False).schema
+        # An RDD, because the optimizer would remove a plan whose input it knows to be empty. With a partition,
+        # because tasks compile their own copy of the code.
+        nothing = spark.createDataFrame(spark.sparkContext.emptyRDD(), schema).coalesce(1)
+        rows = route(
+            nothing, rows, list(plan.shapes), settings.topics, plan.generation.number, fences_from={}
+        )
+    rows.write.format("noop").mode("append").save()
+
+
 def _read_routes(
     spark: SparkSession, settings: Settings, plan: QueryPlan, skipped: Collection[str] = ()
 ) -> DataFrame:
@@ -299,9 +325,6 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
             supervisor.stop()  # an idle standby would not notice
         return not jvm.is_gone
 
-    def keep_warm(plan: QueryPlan) -> None:
-        _read_routes(spark, settings, plan).write.format("noop").mode("append").save()
-
     drops = DropCounts(spark) if is_local(spark) else None
     keep = drops.keep if drops else uncounted
     is_contested = settings.trigger != "available-now"
@@ -321,7 +344,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         election=election,
         heartbeats=heartbeats.running if is_contested else contextlib.nullcontext,
         role_changed=lambda is_active: _write_line(sys.stdout, ACTIVE if is_active else STANDING_BY),
-        keep_warm=keep_warm,
+        keep_warm=lambda plan: rehearse(spark, settings, plan),
         hooks=hooks,
     )
     if drops:
@@ -349,6 +372,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         _write_line(sys.stderr, f"The router has not started: {error}")
         return 1
     spark = SparkSession.builder.appName("sluicemq-router").config(map=_SPARK_SETTINGS).getOrCreate()
+    # Each `select` looks this class up by its short name, which otherwise searches all jars a dozen times.
+    java_import(spark._jvm, "org.apache.spark.api.python.PythonUtils")
     # The supervisor logs a query failure in one line; Spark would repeat it over hundreds.
     spark.sparkContext.setLogLevel("FATAL")
     try:

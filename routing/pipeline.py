@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Protocol
 
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import KafkaTopics
+from routing.columns.caching import built_once
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.drops import OVERSIZE, Keep, uncounted
@@ -100,9 +101,13 @@ def _targets(
     kafka_topics: Collection[str],
     fences_from: Mapping[int, int] | None,
 ) -> DataFrame:
-    few_hits = F.when(F.size("hits") <= _COMPARED_HITS, F.col("hits"))
-    candidates = explode_candidates(messages.withColumn("few_hits", few_hits), shapes)
-    return join_routes(candidates, routes, kafka_topics, fences_from, F.col("few_hits"))
+    candidates = explode_candidates(messages.withColumn("few_hits", _few_hits()), shapes)
+    return join_routes(candidates, routes, kafka_topics, fences_from, "few_hits")
+
+
+@built_once
+def _few_hits() -> Column:
+    return F.when(F.size("hits") <= _COMPARED_HITS, F.col("hits"))
 
 
 Hooking = RouteHooks

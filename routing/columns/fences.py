@@ -8,24 +8,30 @@ from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.probe_record import PROBE_KIND
+from routing.columns.caching import built_once
+from routing.columns.offsets import has_reached
 from routing.failures import FENCED
 from sluicemq.formats import headers as h
 
 
 def check_fence(fences_from: Mapping[int, int]) -> Column:
-    """A condition on joined rows (kind, headers, partition, offset, table_partition, table_version): true, or raises.
+    """A condition on joined rows (headers, partition, offset and the table's columns): true, or raises.
 
     A message costs one comparison of its kind. A malformed fence requires nothing.
 
     Args:
         fences_from: By source partition, the first offset at which fences count.
     """
+    is_outdated, error = _columns()
+    return F.when(is_outdated & has_reached(fences_from), error).otherwise(True)
+
+
+@built_once
+def _columns() -> tuple[Column, Column]:
     first = F.get("headers", 0)
     versions = F.split(F.when(first["key"] == h.FENCE, first["value"].cast("string")), ",")
     required = F.get(versions, F.col("table_partition")).try_cast("long")
-    starts = F.lit([fences_from.get(number, 0) for number in range(max(fences_from, default=0) + 1)])
-    counts = F.col("offset") >= F.coalesce(F.get(starts.cast("array<long>"), F.col("partition")), F.lit(0))
-    is_fenced = F.col("kind").eqNullSafe(PROBE_KIND) & counts & (F.col("table_version") < required)
+    is_outdated = F.col("table_kind").eqNullSafe(PROBE_KIND) & (F.col("table_version") < required)
     # The position also tells this error from a plan that another error quotes.
     error = F.format_string(f"{FENCED} %d:%d", "partition", "offset")
-    return F.when(is_fenced, F.raise_error(error).cast("boolean")).otherwise(True)
+    return is_outdated, F.raise_error(error).cast("boolean")

@@ -46,10 +46,10 @@ def routed_headers(topic: Column, partition: Column, offset: Column, filter: Col
     return F.array(*(header(name, value) for name, value in values.items()))
 
 
-def answer_headers(generation: int, table_partition: Column, table_version: Column) -> Column:
+def answer_headers(generation: int | Column, table_partition: Column, table_version: Column) -> Column:
     """The headers of a probe answer (contracts.probe_record), which precede `routed_headers`."""
     return F.array(
-        header(h.GENERATION, F.lit(str(generation))),
+        header(h.GENERATION, F.lit(generation).cast("string")),
         header(h.TABLE_PARTITION, table_partition.cast("string")),
         header(h.TABLE_VERSION, table_version.cast("string")),
     )

@@ -60,13 +60,13 @@ def parse(spark: SparkSession, sql: Statement) -> Plan:
 
 def dataframe(spark: SparkSession, plan: Plan) -> DataFrame:
     """Analyze a plan and wrap it in a DataFrame."""
-    ofrows = _jvm(spark).org.apache.spark.sql.classic.Dataset.ofRows
+    ofrows = java_class(spark, "org.apache.spark.sql.classic.Dataset").ofRows
     return DataFrame(ofrows(_session(spark), plan), spark)
 
 
 def column(spark: SparkSession, expression: Any) -> Column:
     """Wrap an expression in a Column."""
-    return ClassicColumn(_jvm(spark).org.apache.spark.sql.classic.ExpressionUtils.column(expression))
+    return ClassicColumn(java_class(spark, "org.apache.spark.sql.classic.ExpressionUtils").column(expression))
 
 
 def expression_of(spark: SparkSession, value: Column) -> Any:
@@ -94,10 +94,10 @@ def kind(node: Any) -> str:
 
 def sequence(spark: SparkSession, items: Iterable[Any]) -> Any:
     """A Scala sequence."""
-    found = _jvm(spark).java.util.ArrayList()
+    found = java_class(spark, "java.util.ArrayList")()
     for item in items:
         found.add(item)
-    return _jvm(spark).org.apache.spark.api.python.PythonUtils.toSeq(found)
+    return java_class(spark, "org.apache.spark.api.python.PythonUtils").toSeq(found)
 
 
 def members(found: Any) -> Iterator[Any]:
@@ -122,9 +122,10 @@ def describe_error(location: str, error: PySparkException) -> str:
     return f"{location}{f', line {line[1]}' if line else ''}: {first}"
 
 
+def java_class(spark: SparkSession, name: str) -> Any:
+    """A class by its full name. With attributes, py4j would search all jars for each part of the name."""
+    return getattr(spark._jvm, name)
+
+
 def _session(spark: SparkSession) -> Any:
     return spark._jsparkSession
-
-
-def _jvm(spark: SparkSession) -> Any:
-    return spark._jvm

@@ -91,7 +91,7 @@ class Supervisor:
     """Runs the election."""
     role_changed: Callable[[bool], None] = lambda _is_active: None
     keep_warm: Callable[[QueryPlan], None] = lambda _plan: None
-    """Called now and then on a standby, to load the table as a query with this plan would."""
+    """Called now and then on a standby, to prepare what a query with this plan would need."""
     hooks: HooksFile | None = None
     """The file that `prepare` takes its hooks from."""
     plan: QueryPlan = field(default_factory=QueryPlan)
@@ -195,7 +195,7 @@ class Supervisor:
         try:
             survey = self._planner.survey()
             if self.election.hears_active_router:  # otherwise a takeover has begun, and needs the task slots
-                self.keep_warm(QueryPlan(survey=survey))
+                self.keep_warm(QueryPlan(survey.shapes, survey=survey) if survey else QueryPlan())
         except _QUERY_ERRORS as error:
             _log.warning("The standby cannot refresh its route table: %s", Failure.of(error).summary)
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import lru_cache
 
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from routing.columns.caching import built_once
 from routing.columns.candidates import candidate_of_shape, candidates_of_shapes, split_shapes
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.topics import Shape
@@ -22,15 +22,13 @@ def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFra
     in-band route. An in-band row has a kind, a node and a null route key, so the join passes it through; the others
     have a null node. A route that is both in-band and in the table can yield a duplicate, which the consumer drops.
     """
-    found, unpacked = _columns(publishes.sparkSession, frozenset(shapes))
-    kept = [F.col(name) for name in publishes.columns if name != "hits"]
+    split, found, unpacked = _columns(frozenset(shapes), tuple(publishes.columns))
     # A separate column: Spark does not eliminate common subexpressions in an explode, and would split once per level.
-    split = publishes.select(*kept, "hits", F.split("topic", "/").alias("levels"))
-    return split.select(*kept, found).select(*kept, *unpacked)
+    return publishes.withColumn("levels", split).withColumn("found", found).select(*unpacked)
 
 
-@lru_cache(maxsize=1)
-def _columns(_spark: SparkSession, shapes: frozenset[Shape]) -> tuple[Column, list[Column]]:
+@built_once
+def _columns(shapes: frozenset[Shape], names: tuple[str, ...]) -> tuple[Column, Column, list[Column]]:
     compiled, generic = split_shapes(list(shapes))
     topic, levels, found = F.col("topic"), F.col("levels"), F.col("found")
     keys = [topic, *(candidate_of_shape(topic, levels, shape) for shape in compiled)]
@@ -38,12 +36,14 @@ def _columns(_spark: SparkSession, shapes: frozenset[Shape]) -> tuple[Column, li
     if generic:
         candidates.append(F.transform(candidates_of_shapes(topic, levels, generic), _candidate))
     hits = F.coalesce("hits", F.array().cast(ROUTES_DDL))
-    return F.explode(F.concat(*candidates, hits)).alias("found"), [
+    unpacked = [
+        *(F.col(name) for name in names if name != "hits"),
         found["filter"].alias("filter"),
         F.when(found["node"].isNull(), found["filter"]).alias("route_key"),
         found["kind"].alias("hit_kind"),
         found["node"].alias("node"),
     ]
+    return F.split(topic, "/"), F.explode(F.concat(*candidates, hits)), unpacked
 
 
 def _candidate(key: Column) -> Column:

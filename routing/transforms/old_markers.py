@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from routing.columns.caching import built_once
+from routing.columns.offsets import has_reached
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 
@@ -17,8 +19,10 @@ def drop_old_markers(records: DataFrame, ends: Mapping[int, int]) -> DataFrame:
     A generation starts at such markers, and they name every application's topic. A new producer would look up each
     of those topics, for milliseconds, before it routed the first message.
     """
-    offsets = ", ".join(f"{ends.get(number, 0)}L" for number in range(max(ends, default=0) + 1))
-    is_old = F.expr(
-        f"array_contains(headers.key, '{h.ROUTES}') AND offset < get(array({offsets}), partition)"
-    )
-    return records.where(~((F.col("key") == F.lit(PROBE_KEY.encode())) & is_old).eqNullSafe(True))
+    return records.where(_is_no_marker() | has_reached(ends))
+
+
+@built_once
+def _is_no_marker() -> Column:
+    is_marker = (F.col("key") == F.lit(PROBE_KEY.encode())) & F.array_contains("headers.key", h.ROUTES)
+    return ~is_marker.eqNullSafe(True)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import lru_cache
 
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from routing.columns.caching import built_once
 from routing.columns.headers import publisher_headers
 from routing.transforms.drops import OVERSIZE, Keep, uncounted
 from sluicemq.columns.headers import header_bytes, in_band_routes, known_headers
@@ -38,7 +38,7 @@ def read_publishes(
         limit: The largest record that the destination topics accept, in bytes.
         keep: Drops the larger ones.
     """
-    filled, has_topic, decoded = _columns(records.sparkSession)
+    filled, has_topic, decoded = _columns()
     return (
         records.select(*filled, *kept)
         .where(has_topic)
@@ -47,8 +47,8 @@ def read_publishes(
     )
 
 
-@lru_cache(maxsize=1)
-def _columns(_spark: SparkSession) -> tuple[list[Column], Column, list[Column]]:
+@built_once
+def _columns() -> tuple[list[Column], Column, list[Column]]:
     topic, headers = F.col("key").cast("string"), F.col("headers")
     position = F.col("partition"), F.col("offset")
     value = F.coalesce(F.col("value"), F.lit(b""))
@@ -64,6 +64,7 @@ def _columns(_spark: SparkSession) -> tuple[list[Column], Column, list[Column]]:
     return filled, is_topic & (F.octet_length("key") <= MAX_TOPIC_BYTES), decoded
 
 
+@built_once
 def has_room(exact_guard: bool, limit: int = MAX_ROUTED_RECORD_BYTES) -> Column:
     """Whether a row (value, headers) still fits Kafka with all that routing adds to it (I11)."""
     # The topic's header, the filter's header, and a client id as the key, each as long as a topic may be.

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import NamedTuple
 
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.application_shares import MAX_TARGET, TARGET_PATTERN
@@ -15,7 +14,9 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KIND
 from contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, SHARE
 from contracts.routed_record import RULE_STRIDE
+from routing.columns.caching import built_once
 from routing.columns.headers import answer_headers, routed_headers
+from routing.columns.offsets import has_reached
 from routing.transforms.drops import MISSING_TOPIC, Keep, uncounted
 from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.formats.message_table import PROBE_KEY
@@ -63,48 +64,50 @@ def address_records(
         missing: The part of `quarantine` whose messages are not routed later.
         keep: Drops those messages.
     """
-    answer = F.when(
-        F.col("kind") == PROBE_KIND,
-        answer_headers(generation, F.col("table_partition"), F.col("table_version")),
-    )
-    address = _address(targets.sparkSession, topics, has_rules, bool(kafka_topics))
-    destination, is_possible = address.destination, address.is_possible
-    headers = F.concat(F.col("headers"), F.coalesce(answer, F.array().cast(HEADERS_DDL)), address.headers)
+    is_possible, destination, record = _address(topics, has_rules, bool(kafka_topics))
     if backlog is not None:
-        ends = F.create_map(*(F.lit(value).cast("long") for pair in backlog.ends.items() for value in pair))
-        is_new = F.col("offset") >= F.coalesce(ends[address.source.cast("long")], F.lit(0))
-        is_possible &= is_new | destination.isin(*sorted(backlog.topics))
+        is_possible &= has_reached(backlog.ends, _source(has_rules)) | destination.isin(
+            *sorted(backlog.topics)
+        )
     targets = targets.where(is_possible)
     if missing:
         is_message = F.col("topic") != PROBE_KEY
         targets = keep(targets, ~(is_message & destination.isin(*sorted(missing))), MISSING_TOPIC)
-    records = targets.select(
-        destination.alias("topic"), address.key.alias("key"), "value", headers.alias("headers")
-    )
-    return records.where(~F.col("topic").isin(*sorted(quarantine))) if quarantine else records
+    records = targets.withColumn("generation", F.lit(generation)).select(*record)
+    return records.where(_is_outside(frozenset(quarantine))) if quarantine else records
+
+
+def _source(has_rules: bool) -> str:
+    """The partition of `tbmq.msg.all`, as SQL. One task writes a derived message and its original, in order."""
+    return f"partition % {RULE_STRIDE}" if has_rules else "partition"
+
+
+@built_once
+def _is_outside(quarantine: frozenset[str]) -> Column:
+    return ~F.col("topic").isin(*sorted(quarantine))
 
 
 class _Address(NamedTuple):
     is_possible: Column
     destination: Column
-    key: Column
-    headers: Column
-    source: Column
-    """The partition of `tbmq.msg.all`."""
+    record: list[Column]
 
 
-@lru_cache(maxsize=1)
-def _address(_spark: SparkSession, topics: KafkaTopics, has_rules: bool, has_kafka_topics: bool) -> _Address:
+@built_once
+def _address(topics: KafkaTopics, has_rules: bool, has_kafka_topics: bool) -> _Address:
     is_share = F.col("kind") == SHARE
     is_kafka = F.col("kind") == KAFKA
     name = F.col("topic")
     if has_kafka_topics:
         name = F.when(is_kafka, F.ltrim(name, F.lit("\0"))).otherwise(name)
-    # A derived message is keyed like its original: one task writes both, in order.
-    source = F.col("partition") % RULE_STRIDE if has_rules else F.col("partition")
     shared = F.concat(F.lit(SHARE_PREFIX), F.col("node"), F.lit("/"), F.col("filter"))
     filter = F.when(is_share, shared).otherwise(F.col("filter"))
-    headers = routed_headers(name, F.col("partition"), F.col("offset"), filter)
+    answer = answer_headers(F.col("generation"), F.col("table_partition"), F.col("table_version"))
+    headers = F.concat(
+        F.col("headers"),
+        F.when(F.col("kind") == PROBE_KIND, answer).otherwise(F.array().cast(HEADERS_DDL)),
+        routed_headers(name, F.col("partition"), F.col("offset"), filter),
+    )
     is_device = F.col("kind") == DEVICE
     # A longer key could exceed Kafka's record size limit.
     is_client = F.octet_length("node").between(1, MAX_TOPIC_BYTES)
@@ -126,5 +129,6 @@ def _address(_spark: SparkSession, topics: KafkaTopics, has_rules: bool, has_kaf
         .otherwise(F.concat(F.lit(topics.downlink_prefix), F.col("node")))
     )
     # Keying by source partition keeps its records in one destination partition, in order (I4).
-    key = key.when(is_share, shared).otherwise(source.cast("string"))
-    return _Address(is_possible, destination, key, headers, source)
+    key = key.when(is_share, shared).otherwise(F.expr(_source(has_rules)).cast("string"))
+    record = [destination.alias("topic"), key.alias("key"), F.col("value"), headers.alias("headers")]
+    return _Address(is_possible, destination, record)

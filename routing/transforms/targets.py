@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from functools import lru_cache
 
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.probe_record import PROBE_KIND
 from contracts.route_table import APPSHARE, KAFKA, NODE, NODE0, PERSISTED, SHARE
+from routing.columns.caching import built_once
 from routing.columns.fences import check_fence
 from routing.columns.headers import is_acknowledged, probing_node
 
-_TABLE_COLUMNS = ("kind", "table_partition", "table_version")
+_TABLE_COLUMNS = ("table_partition", "table_version")
 
 
 def join_routes(
@@ -21,7 +21,7 @@ def join_routes(
     routes: DataFrame,
     kafka_topics: Collection[str] = (),
     fences_from: Mapping[int, int] | None = None,
-    in_band: Column | None = None,
+    in_band: str | None = None,
 ) -> DataFrame:
     """Join with the routes: route_key, hit_kind, node, headers → node, kind, table_partition, table_version.
 
@@ -33,38 +33,49 @@ def join_routes(
         routes: The route table (contracts.route_table); broadcast for each batch, so it must fit each executor.
         kafka_topics: External topics that rules write to.
         fences_from: As in `check_fence`; None ignores fences.
-        in_band: The message's in-band routes, or null. The table's routes among them are left out.
+        in_band: A column with the message's in-band routes, or null. The table's routes among them are left out.
     """
-    table = routes.select(
-        "route_key", F.col("node").alias("table_node"), F.col("kind").alias("table_kind"), *_TABLE_COLUMNS[1:]
-    )
-    kept = [name for name in candidates.columns if name not in ("route_key", "hit_kind", "node")]
-    node, kind, is_taken = _columns(candidates.sparkSession, frozenset(kafka_topics))
-    if in_band is not None:
-        found = F.struct("filter", F.col("table_kind").alias("kind"), F.col("table_node").alias("node"))
-        is_repeated = F.col("table_node").isNotNull() & F.array_contains(in_band, found)
-        node = F.when(~is_repeated.eqNullSafe(True), node)
-    joined = candidates.join(F.broadcast(table), on="route_key", how="left_outer").select(
-        *kept, node.alias("node"), kind.alias("kind"), *_TABLE_COLUMNS[1:]
-    )
+    table = F.broadcast(routes.select(*_table_columns()))
+    joined = candidates.join(table, on="route_key", how="left_outer")
     if fences_from is not None:
-        joined = joined.where(check_fence(fences_from))  # first, because a fence has no node
-    return joined.where(F.col("node").isNotNull() & is_taken)
+        joined = joined.where(check_fence(fences_from))
+    targets = joined.select(*_target_columns(tuple(candidates.columns), in_band))
+    return targets.where(_is_taken(frozenset(kafka_topics)))
 
 
-@lru_cache(maxsize=1)
-def _columns(_spark: SparkSession, kafka_topics: frozenset[str]) -> tuple[Column, Column, Column]:
+@built_once
+def _table_columns() -> list[Column]:
+    renamed = F.col("node").alias("table_node"), F.col("kind").alias("table_kind")
+    return [F.col("route_key"), *renamed, *map(F.col, _TABLE_COLUMNS)]
+
+
+@built_once
+def _target_columns(names: tuple[str, ...], in_band: str | None) -> list[Column]:
     is_hit = F.col("node").isNotNull()
     # Only the table answers probes.
     hit_kind = F.nullif(F.col("hit_kind"), F.lit(PROBE_KIND))
     kind = F.when(is_hit, hit_kind).otherwise(F.col("table_kind"))
     answers = F.when(F.col("table_kind") == PROBE_KIND, probing_node(F.col("headers")))
     node = F.coalesce(F.col("node"), F.col("table_node"), answers)
+    if in_band is not None:
+        found = F.struct("filter", F.col("table_kind").alias("kind"), F.col("table_node").alias("node"))
+        is_repeated = F.col("table_node").isNotNull() & F.array_contains(in_band, found)
+        node = F.when(~is_repeated.eqNullSafe(True), node)
+    # A generator of at most one row, because Spark moves later filters below a plain projection. They would repeat
+    # these two expressions sixteen times, in the plan and for each message.
+    is_routed = is_hit | F.col("table_kind").isNotNull()
+    target = F.inline(F.when(is_routed, F.array(F.struct(node.alias("node"), kind.alias("kind")))))
+    kept = (F.col(name) for name in names if name not in ("route_key", "hit_kind", "node"))
+    return [*kept, target, *map(F.col, _TABLE_COLUMNS)]
+
+
+@built_once
+def _is_taken(kafka_topics: frozenset[str]) -> Column:
     is_taken = takes(F.col("kind"), is_acknowledged(F.col("headers")))
     if kafka_topics:
         # Any producer to `tbmq.msg.all` can forge in-band routes, so allow only topics that a rule names.
         is_taken = is_taken | ((F.col("kind") == KAFKA) & F.col("node").isin(*sorted(kafka_topics)))
-    return node, kind, is_taken
+    return F.col("node").isNotNull() & is_taken
 
 
 def takes(kind: Column, acknowledged: Column) -> Column:

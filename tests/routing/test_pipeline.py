@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from typing import Any
 
 from hypothesis import HealthCheck, given, settings
@@ -330,3 +331,19 @@ def test_a_group_whose_key_is_too_long_is_dropped(spark: SparkSession) -> None:
     assert [way(row) for row in routed(rows.publishes(spark, {"key": b"t"}), table)] == [
         ("shared", "g" * 65_520, "t")
     ]
+
+
+def test_a_later_generation_is_built_with_few_calls_to_the_jvm(spark, monkeypatch):
+    publishes, routes = rows.publishes(spark), rows.routes(spark)
+    shapes = [ALL, Shape(2, (1,), False), Shape(4, (0, 2), True)]
+    client, threads = spark.sparkContext._gateway._gateway_client, []
+    send = client.send_command
+
+    def counted(*args, **kwargs):
+        threads.append(threading.current_thread())  # another one releases the objects of earlier tests
+        return send(*args, **kwargs)
+
+    route(publishes, routes, shapes, TOPICS, 1, fences_from={})
+    monkeypatch.setattr(client, "send_command", counted)
+    route(publishes, routes, shapes, TOPICS, 2, fences_from=dict.fromkeys(range(64), 9))
+    assert 0 < threads.count(threading.current_thread()) <= 200
