@@ -12,8 +12,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Annotated
 
-from contracts import json_text
+import msgspec
+
 from contracts.routed_record import decode_route
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -23,6 +25,7 @@ EVENT = "event"
 
 _PACKET_IDS = 65_535
 _HIGHEST_OFFSET = (1 << 63) - 1
+_OFFSETS = msgspec.json.Decoder(tuple[Annotated[int, msgspec.Meta(ge=0, le=_HIGHEST_OFFSET)], ...])
 
 
 class EventKind(StrEnum):
@@ -36,9 +39,8 @@ class EventKind(StrEnum):
     """A clean start or the end of the session: discards the client's messages before this event."""
 
 
-@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
-class Message:
-    """A message for one persistent client and one matching filter."""
+class Message(msgspec.Struct, frozen=True):
+    """A message for one persistent client and one matching filter. Pages carry it as a map of these fields."""
 
     offset: int
     """Its offset in its partition of `tbmq.msg.persisted`: its identity for the client."""
@@ -87,7 +89,7 @@ def encode_key(client_id: str) -> bytes:
 
 def encode_event(kind: EventKind, offsets: Iterable[int] = ()) -> tuple[bytes, h.Headers]:
     """Value and headers of an event; `cleared` has no offsets and an empty value."""
-    value = b"" if kind is EventKind.CLEARED else json_text.dump(list(offsets)).encode()
+    value = b"" if kind is EventKind.CLEARED else msgspec.json.encode(list(offsets))
     return value, [(EVENT, kind.value.encode())]
 
 
@@ -131,12 +133,6 @@ def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes 
     if known is EventKind.CLEARED:
         return Event(offset, client_id, known)
     try:
-        offsets = json_text.load(value or b"")
-    except (ValueError, RecursionError):  # deeply nested JSON exceeds the recursion limit
-        offsets = None
-    # `isinstance` would accept a bool.
-    if not isinstance(offsets, list) or not all(
-        type(one) is int and 0 <= one <= _HIGHEST_OFFSET for one in offsets
-    ):
-        raise RecordError(f"the value of an {EVENT} {known} is not a JSON array of offsets")
-    return Event(offset, client_id, known, tuple(offsets))
+        return Event(offset, client_id, known, _OFFSETS.decode(value or b""))
+    except (msgspec.DecodeError, ValueError):
+        raise RecordError(f"the value of an {EVENT} {known} is not a JSON array of offsets") from None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from msgspec.structs import replace
 
 from contracts.persisted_record import Message
 from contracts.retained_record import COPIES, SUBSCRIBED
