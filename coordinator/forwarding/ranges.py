@@ -59,14 +59,11 @@ class OffsetRangeReader:
             record = _decode(message)
             if record is None:
                 continue
-            new_from = {
-                begin
-                for begin, repeats in views.items()
-                if record.offset >= begin
-                and not (isinstance(record, Message) and _is_repeat(repeats, record))
-            }
-            if record.client_id in starts and _begin(starts[record.client_id]) in new_from:
-                _collect(found[record.client_id], record)
+            for begin, repeats in views.items():
+                if record.offset < begin or (isinstance(record, Message) and _is_repeat(repeats, record)):
+                    continue
+                if record.client_id in starts and _begin(starts[record.client_id]) == begin:
+                    _collect(found[record.client_id], record)
         return {
             client_id: Tail(list(found[client_id].values()), client_offsets(views[_begin(start)], client_id))
             for client_id, start in starts.items()
