@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 import random
+import struct
 import subprocess
 import sys
+import zlib
 from datetime import timedelta
 
 import pytest
 from pyspark import cloudpickle
 
 import sluicemq.spark as mqtt
-from sluicemq.spark.sparkplug.nodes import ROW_COLUMNS, EdgeNode, Message, Parser
+from sluicemq.formats.compression import MAX_INFLATED_BYTES
+from sluicemq.spark.sparkplug.metrics import _frames
+from sluicemq.spark.sparkplug.nodes import ROW_COLUMNS, EdgeNode, Message
+from sluicemq.spark.sparkplug.protocol import Parser
 from tests.library.messages import CAME_AT, drain, records
 from tests.library.sparkplug import Encoder, library
 
@@ -22,8 +28,8 @@ AT_MS = int(CAME_AT.timestamp() * 1000)
 NO_BIRTH = "no birth is known for this metric"
 
 
-def decode(*messages, columns=("name", "value_long", "error")):
-    """Rows of one node's (topic, payload) pairs, without Spark."""
+def decode(*messages, columns=("name", "value_long", "error"), state=None):
+    """Rows of one node's (topic, payload) pairs, without Spark. The node is restored from its state for each."""
     given = [
         Message(
             "g", "n", "".join(topic.split("/")[4:]), topic.split("/")[2], 0, offset, AT_MS, payload, AT_MS
@@ -31,7 +37,26 @@ def decode(*messages, columns=("name", "value_long", "error")):
         for offset, (topic, payload) in enumerate(messages)
     ]
     names = [column.split()[0] for column in ROW_COLUMNS.split(",")]
-    return [tuple(row[names.index(name)] for name in columns) for row in EdgeNode(Parser()).rows(given)]
+    rows = []
+    for message in given:
+        node = EdgeNode(Parser(), state)
+        rows += node.rows([message])
+        state = node.to_json()
+    return [tuple(row[names.index(name)] for name in columns) for row in rows]
+
+
+def encoded(kind, *metrics, **fields):
+    return f"spBv1.0/g/{kind}/n", library()._protobuf.Payload(metrics=metrics, **fields).SerializeToString()
+
+
+def compressed(message, compress=zlib.compress, algorithm=None):
+    """As Eclipse Tahu does it."""
+    named = [{"name": "algorithm", "datatype": 12, "string_value": algorithm}] if algorithm else []
+    return message[0], encoded("", *named, uuid="SPBV1.0_COMPRESSED", body=compress(message[1]))[1]
+
+
+def properties(**values):
+    return {"keys": list(values), "values": list(values.values())}
 
 
 def metrics(spark, *fields):
@@ -64,8 +89,12 @@ def test_every_type_keeps_its_value(spark):
     values = {f"m{number}": value for number, (_, value, _) in enumerate(cases)}
     sent = [
         node.birth({name: (kind, None) for name, (kind, _, _) in zip(values, cases, strict=True)}),
-        node.data(values),
+        compressed(node.data(values)),
     ]
+    birth = library()._protobuf.Payload.FromString(sent[0][1])
+    birth.metrics[0].properties.keys.append("engUnit")
+    birth.metrics[0].properties.values.add(type=12, string_value="°C")
+    sent[0] = sent[0][0], birth.SerializeToString()
     found = metrics(spark, *({"key": topic.encode(), "value": payload} for topic, payload in sent))
     rows = found.where("message_type = 'NDATA' AND error IS NULL AND in_sequence").collect()
     assert {
@@ -76,6 +105,7 @@ def test_every_type_keeps_its_value(spark):
         }
         for row in rows
     } == {name: columns for name, (_, _, columns) in zip(values, cases, strict=True)}
+    assert {row.name: row.properties for row in rows if row.properties} == {"m0": {"engUnit": "°C"}}
     assert {(row.group, row.node, row.device, row.time.timestamp() * 1000) for row in rows} == {
         ("g", "n", None, AT_MS)
     }
@@ -134,6 +164,105 @@ def test_templates_data_sets_and_the_wide_twos_complement():
         ("wrong", None, None, None, "the value is not of type Int32"),
         ("motor/rpm", -7, None, 192, None),
         ("table", None, '[{"n": -1}]', None, None),
+    ]
+
+
+@pytest.mark.parametrize("how", [(zlib.compress,), (zlib.compress, "DEFLATE"), (gzip.compress, "GZIP")])
+def test_compression_changes_no_row(how):
+    node = Encoder(AT_MS)
+    sent = [compressed(one, *how) for one in (node.birth({"a": ("INT8", -1)}), node.data({"a": -2}))]
+    found = decode(*sent, columns=("name", "value_long", "in_sequence", "error"))
+    assert found == [("a", -1, True, None), ("a", -2, True, None)]
+
+
+def test_what_cannot_be_inflated_is_flagged():
+    birth = Encoder(AT_MS).birth({"a": ("INT8", -1)})
+    cases = {
+        "more than 16,777,216 bytes when inflated": compressed((birth[0], bytes(MAX_INFLATED_BYTES + 1))),
+        "damaged compressed data": compressed(birth, lambda data: zlib.compress(data)[:-1]),
+        "compressed more than once": compressed(compressed(birth)),
+        "not a Sparkplug B message": compressed((birth[0], b"\xff")),
+    }
+    assert decode(*cases.values()) == [(None, None, reason) for reason in cases]
+
+
+def test_inflated_payloads_do_not_add_up_in_memory():
+    _, payload = compressed(Encoder(AT_MS).birth({"a": ("BYTES", bytes(MAX_INFLATED_BYTES // 4))}))
+    parse = Parser()
+    rows = EdgeNode(parse).rows(Message("g", "n", "", "NBIRTH", 0, at, 0, payload, 0) for at in range(9))
+    assert [len(frame) for frame in _frames(parse, rows)] == [4, 4, 1]
+
+
+def test_a_late_will_is_flagged():
+    def session(kind, number, name="bdSeq"):
+        return encoded(kind, {"name": name, "alias": 7, "datatype": 4, "long_value": number})
+
+    sent = [session("NDEATH", 254), session("NBIRTH", 255), session("NBIRTH", 0)]
+    sent += [session("NDEATH", 255), session("NDEATH", 255, name=None), session("NDEATH", 0)]
+    flagged = [error and "another session" in error for _, _, error in decode(*sent)]
+    assert flagged == [None, None, None, True, True, None]
+
+
+def test_a_state_without_details_or_session_is_continued():
+    state = (
+        '{"version": 1, "births": {"": {"names": {"0": "a"}, "types": {"a": "Int8"}}},'
+        ' "next_seq": 1, "in_sequence": true}'
+    )
+    data = encoded("NDATA", {"alias": 0, "int_value": 255}, seq=1)
+    death = encoded("NDEATH", {"name": "bdSeq", "datatype": 4, "long_value": 3})
+    found = decode(data, death, columns=("name", "value_long", "in_sequence", "error"), state=state)
+    assert found == [("a", -1, True, None), ("bdSeq", 3, True, None)]
+
+
+def test_details_come_from_the_instance_and_the_birth():
+    def motor(kind, member, parameters=(), **fields):
+        template = {"metrics": [{"name": "rpm", "datatype": 3, **member}], "parameters": parameters}
+        return encoded(kind, {"name": "motor", "datatype": 19, "template_value": template, **fields})
+
+    minus_one, stale = {"type": 3, "int_value": 2**32 - 1}, properties(Quality={"type": 3, "int_value": 500})
+    born = properties(
+        engUnit={"type": 12, "string_value": "rpm"},
+        limits={"type": 20, "propertyset_value": properties(low=minus_one)},
+        wrong={"type": 3, "string_value": "x"},
+    )
+    found = decode(
+        motor(
+            "NBIRTH",
+            {"properties": born},
+            [{"name": "floor", **minus_one}],
+            properties=stale,
+            is_transient=True,
+        ),
+        motor("NDATA", {}),
+        motor("NDATA", {"properties": properties(engUnit={"string_value": "Hz"})}, properties=stale),
+        motor("NBIRTH", {}),
+        columns=("quality", "is_transient", "properties", "parameters", "error"),
+    )
+    known = json.dumps({"engUnit": "rpm", "limits": '{"low": -1}', "wrong": None})
+    assert found == [
+        (500, True, known, '{"floor": "-1"}', None),
+        (None, True, known, '{"floor": "-1"}', None),
+        (500, True, known.replace("rpm", "Hz"), '{"floor": "-1"}', None),
+        (None, False, None, None, None),
+    ]
+
+
+def test_times_before_1970_and_numbers_that_json_lacks():
+    cells = [{"long_value": 2**64 - 5}, {"double_value": float("nan")}]
+    table = {"columns": ["t", "x"], "types": [13, 10], "rows": [{"elements": cells}]}
+    birth = encoded(
+        "NBIRTH",
+        {"name": "a", "datatype": 13, "long_value": 2**64 - 5},
+        {"name": "b", "datatype": 13, "long_value": 2**63},
+        {"name": "c", "datatype": 16, "dataset_value": table},
+        {"name": "d", "datatype": 31, "bytes_value": struct.pack("<2d", 1.5, float("-inf"))},
+        timestamp=2**64 - 7,
+    )
+    assert decode(birth, columns=("time", "value_time", "value_string", "error")) == [
+        (-7, -5, None, None),
+        (-7, None, None, "the value is before the year 1900"),
+        (-7, None, '[{"t": -5, "x": "NaN"}]', None),
+        (-7, None, '[1.5, "-Infinity"]', None),
     ]
 
 
@@ -196,7 +325,7 @@ def test_a_restarted_stream_knows_the_births(spark, broker, cluster, tmp_path):
 
 def test_executors_need_no_sluicemq(spark):
     metrics(spark, {})
-    _, payload = Encoder(AT_MS).birth({"a": ("INT8", -1)})
+    _, payload = compressed(Encoder(AT_MS).birth({"a": ("INT8", -1)}))
     given = (EdgeNode(Parser()), Message("g", "n", "", "NBIRTH", 0, 0, 0, payload, 0))
     program = (
         "import pickle, sys; sys.modules['sluicemq'] = None; node, message = pickle.load(sys.stdin.buffer);"

@@ -15,8 +15,10 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from sluicemq.columns.filters import NamedFilter
+from sluicemq.formats import compression
 from sluicemq.spark.selection import MAX_AHEAD
-from sluicemq.spark.sparkplug.nodes import ROW_COLUMNS, EdgeNode, Message, Parser, Row
+from sluicemq.spark.sparkplug.nodes import ROW_COLUMNS, EdgeNode, Message, Row
+from sluicemq.spark.sparkplug.protocol import Parser
 
 _TOPICS = NamedFilter.parse("spBv1.0/+group/+message_type/+node/#device")
 _NAMES = [column.split()[0] for column in ROW_COLUMNS.split(",")]
@@ -35,7 +37,8 @@ def sparkplug_metrics(messages: DataFrame, *, max_ahead: timedelta | None = MAX_
     """
     if find_spec("google") is None or find_spec("google.protobuf") is None:
         raise ModuleNotFoundError("Sparkplug B needs protobuf: pip install protobuf", name="google.protobuf")
-    cloudpickle.register_pickle_by_value(sys.modules[str(__package__)])  # type: ignore[no-untyped-call]
+    for module in (sys.modules[str(__package__)], compression):
+        cloudpickle.register_pickle_by_value(module)  # type: ignore[no-untyped-call]
     topic = F.col("topic")
     given = messages.where(_TOPICS.matches(topic)).select(
         *(_TOPICS.level(topic, name).alias(name) for name in ("group", "node", "device", "message_type")),
@@ -60,7 +63,7 @@ def _batch_rows(messages: DataFrame) -> DataFrame:
 
 def _decode_batch(parse: Parser, frames: Iterable[Any]) -> Iterator[Any]:
     by_node = itertools.groupby(_messages(frames), lambda message: message[:2])
-    yield from _frames(row for _, messages in by_node for row in EdgeNode(parse).rows(messages))
+    yield from _frames(parse, (row for _, messages in by_node for row in EdgeNode(parse).rows(messages)))
 
 
 def _stream_rows(messages: DataFrame) -> DataFrame:
@@ -75,7 +78,7 @@ def _decode_micro_batch(parse: Parser, _node: Any, frames: Iterable[Any], state:
     messages = pd.concat(frames, ignore_index=True).sort_values(["partition", "offset"])
     messages["at_ms"] = messages.groupby("partition")["timestamp"].cummax()
     node = EdgeNode(parse, state.get[0] if state.exists else None)
-    yield from _frames(node.rows(_messages([messages.sort_values("at_ms", kind="stable")])))
+    yield from _frames(parse, node.rows(_messages([messages.sort_values("at_ms", kind="stable")])))
     state.update((node.to_json(),))
 
 
@@ -84,12 +87,21 @@ def _messages(frames: Iterable[Any]) -> Iterator[Message]:
         yield from map(Message, *(frame[name].tolist() for name in Message._fields))
 
 
-def _frames(rows: Iterator[Row]) -> Iterator[Any]:
+def _frames(parse: Parser, rows: Iterator[Row]) -> Iterator[Any]:
     import pandas as pd
 
-    while some := list(itertools.islice(rows, _ROWS_AT_ONCE)):
+    while some := list(_next_rows(parse, rows)):
         # As objects, because pandas would turn integers with nulls into floats.
         yield pd.DataFrame(some, columns=_NAMES, dtype=object)
+
+
+def _next_rows(parse: Parser, rows: Iterator[Row]) -> Iterator[Row]:
+    """Those of one frame. It ends early after large inflated payloads, which would add up in memory."""
+    limit = parse.inflated_bytes + compression.MAX_INFLATED_BYTES
+    for row in itertools.islice(rows, _ROWS_AT_ONCE):
+        yield row
+        if parse.inflated_bytes > limit:
+            return
 
 
 def _typed(rows: DataFrame, max_ahead: timedelta | None) -> DataFrame:
@@ -103,4 +115,6 @@ def _typed(rows: DataFrame, max_ahead: timedelta | None) -> DataFrame:
         columns["error"] = F.coalesce("error", F.when(is_ahead, reason))
     for name in ("time", "value_time", "timestamp"):
         columns[name] = F.timestamp_millis(columns[name])
+    for name in ("properties", "parameters"):
+        columns[name] = F.from_json(name, "map<string, string>")
     return rows.select(*(column.alias(name) for name, column in columns.items()))

@@ -7,6 +7,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from sluicemq.formats.compression import inflate
+
+NOT_SPARKPLUG = "not a Sparkplug B message"
+
+_COMPRESSED = b"SPBV1.0_COMPRESSED"
+"""By Eclipse Tahu's convention, the `uuid` of a payload whose `body` is the real one."""
 _SCALARS = ("int uint32", "long uint64", "float float", "double double", "boolean bool", "string bytes")
 
 
@@ -16,24 +22,69 @@ def _values(first: int, *more: str) -> dict[int, str]:
 
 # Field number → label, name, type. Text is read as bytes, so that invalid UTF-8 spoils only its own metric.
 _MESSAGES = {
-    "Payload": {1: "optional timestamp uint64", 2: "repeated metrics Metric", 3: "optional seq uint64"},
+    "Payload": {
+        1: "optional timestamp uint64",
+        2: "repeated metrics Metric",
+        3: "optional seq uint64",
+        4: "optional uuid bytes",
+        5: "optional body bytes",
+    },
     "Metric": {
         1: "optional name bytes",
         2: "optional alias uint64",
         3: "optional timestamp uint64",
         4: "optional datatype uint32",
         5: "optional is_historical bool",
+        6: "optional is_transient bool",
         7: "optional is_null bool",
         9: "optional properties Properties",
         **_values(10, "bytes bytes", "dataset DataSet", "template Template"),
     },
     "Properties": {1: "repeated keys bytes", 2: "repeated values Property"},
-    "Property": _values(3),
+    "Property": {1: "optional type uint32", **_values(3, "set Properties", "sets PropertySets")},
+    "PropertySets": {1: "repeated sets Properties"},
+    "Parameter": {1: "optional name bytes", 2: "optional type uint32", **_values(3)},
     "DataSet": {2: "repeated columns bytes", 3: "repeated types uint32", 4: "repeated rows Row"},
     "Row": {1: "repeated elements Element"},
     "Element": _values(1),
-    "Template": {2: "repeated metrics Metric", 5: "optional is_definition bool"},
+    "Template": {
+        2: "repeated metrics Metric",
+        3: "repeated parameters Parameter",
+        5: "optional is_definition bool",
+    },
 }
+
+
+class Parser:
+    """Parses payloads, also compressed ones. It can be pickled until its first use."""
+
+    inflated_bytes = 0
+    """The total so far."""
+    _payload: Any = None
+
+    def __call__(self, data: bytes) -> tuple[Any, str | None]:
+        """The payload; or None, and the reason."""
+        try:
+            payload = self._parse(bytes(data))
+            if payload.uuid == _COMPRESSED:
+                content = inflate(payload.body)
+                self.inflated_bytes += len(content)
+                payload = self._parse(content)
+                if payload.uuid == _COMPRESSED:
+                    return None, "compressed more than once"
+        except ValueError as error:
+            return None, str(error)
+        return payload, None
+
+    def _parse(self, data: bytes) -> Any:
+        if self._payload is None:
+            self._payload = payload_class()
+        try:
+            return self._payload.FromString(data)
+        except Exception as error:
+            if type(error).__name__ != "DecodeError":  # protobuf is imported only on executors
+                raise
+            raise ValueError(NOT_SPARKPLUG) from None
 
 
 def payload_class() -> Any:

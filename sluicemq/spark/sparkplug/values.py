@@ -18,6 +18,8 @@ VALUE_COLUMNS = (
 )
 Value = tuple[int | None, float | None, bool | None, str | None, int | None, bytes | None]
 NO_VALUE: Value = (None, None, None, None, None, None)
+FIRST_MS = -2_208_988_800_000
+"""The start of the year 1900. Spark 3.5 fails a job that writes an earlier time to Parquet."""
 LAST_MS = 253_402_300_799_999
 """The end of the year 9999."""
 
@@ -58,10 +60,46 @@ def decode_value(metric: Any, datatype: str | None) -> Value:
     if datatype == "DateTime":
         if value > LAST_MS:
             raise ValueError("the value is after the year 9999")
+        if value < FIRST_MS:
+            raise ValueError("the value is before the year 1900")
         return None, None, None, None, value, None
     if isinstance(value, bytes):
         return None, None, None, None, None, value
-    return None, None, None, value if isinstance(value, str) else json.dumps(value), None, None
+    return None, None, None, value if isinstance(value, str) else to_json(value), None, None
+
+
+def decode_properties(properties: Any) -> dict[str, Any]:
+    """The values of a property set, by name."""
+    return {
+        key.decode(errors="replace"): decode_property(value)
+        for key, value in zip(properties.keys, properties.values, strict=False)
+    }
+
+
+def decode_property(holder: Any) -> Any:
+    """The value of a property or a template's parameter. It is None if malformed, which does not spoil the metric."""
+    field = holder.WhichOneof("value")
+    if field == "set":
+        return decode_properties(holder.set)
+    if field == "sets":
+        return [decode_properties(one) for one in holder.sets.sets]
+    try:
+        return field and _decode(holder, field, DATATYPES.get(holder.type) or _UNTYPED.get(field, "UInt64"))
+    except ValueError:
+        return None
+
+
+def to_json(value: Any) -> str:
+    """JSON has no NaN and no infinities, so they become the strings that Spark reads as such."""
+    try:
+        return json.dumps(value, allow_nan=False)
+    except ValueError:
+        return json.dumps(json.loads(json.dumps(value), parse_constant=str))
+
+
+def signed(number: int, bits: int) -> int:
+    """The value of a two's complement."""
+    return number - (1 << bits) if number >> (bits - 1) else number
 
 
 def _decode(holder: Any, field: str, datatype: str) -> Any:
@@ -70,6 +108,8 @@ def _decode(holder: Any, field: str, datatype: str) -> Any:
     value = getattr(holder, field)
     if datatype in _BITS:
         return _integer(value, datatype)
+    if datatype == "DateTime":
+        return signed(value, 64)
     if field == "string":
         return _text(value)
     if field == "dataset":
