@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Mapping
+from pathlib import Path
 
 from pyspark.sql import DataFrame, SparkSession
 
@@ -13,7 +14,7 @@ from sluicemq.columns.offsets import before
 from sluicemq.formats.archive import RAW_COLUMNS
 from sluicemq.formats.errors import ArchiveError, PositionError
 from sluicemq.formats.message_topics import MessageTopics
-from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
+from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition, PositionLike
 from sluicemq.kafka.connection import KafkaConnection
 from sluicemq.kafka.source import source_options, stream_options
 from sluicemq.spark import server
@@ -21,6 +22,16 @@ from sluicemq.spark.cluster import Cluster, has_kafka, load_cluster
 from sluicemq.spark.sessions import require_connector
 
 _EARLIEST, _LATEST = LogPosition(EARLIEST), LogPosition(LATEST)
+
+
+def read_records(
+    spark: SparkSession, start: PositionLike, end: PositionLike, archive: str | Path | None, cluster: Cluster
+) -> DataFrame:
+    """A batch, for the arguments of `sluicemq.spark.read`."""
+    first, last = LogPosition.parse(start), LogPosition.parse(end)
+    if archive is None:
+        return read_log(spark, first, last, cluster)
+    return read_history(spark, str(archive), first, last, cluster)
 
 
 def read_log(spark: SparkSession, start: LogPosition, end: LogPosition, cluster: Cluster) -> DataFrame:

@@ -49,3 +49,16 @@ def test_devices_become_wildcards():
 )
 def test_schemas(payloads, schema):
     assert schema_of(payloads) == schema
+
+
+def test_words_among_many_variable_levels_are_data():
+    """The topics have the form of Helsinki's vehicle positions."""
+    signs = ["Kamppi", "Pasila", "Itäkeskus (M)", "Rautatientori", "Otaniemi", "Terminal 2", "Eira"]
+    topics = [
+        f"/hfp/v2/journey/vp/bus/{bus % 4:04}/{bus:05}/{500 + bus}/{bus % 2}/{signs[bus % 7]}/07:{bus:02}/{rest}"
+        for bus in range(30)
+        for rest in (f"11{bus % 9}/4/60;24/{bus % 5}/73", f"EOL/3/60;25/19/{bus % 6}", "/0///")
+    ]
+    assert list(find_patterns(topics)) == ["/hfp/v2/journey/vp/bus" + "/+" * 11]
+    kinds = ["shellies/+/relay/0", "shellies/+/input/1", "site/+/+/+/state", "site/+/+/+/alarm"]
+    assert set(find_patterns(kind.replace("+", one) for kind in kinds for one in ("a1", "b2"))) == set(kinds)

@@ -81,8 +81,11 @@ def test_a_newcomer_sees_patterns_and_gets_a_schema(spark, broker, cluster):
     broker.publish("tele/plug_3/SENSOR", b"offline")
     broker.publish("door/\x1b[2J", b"open\nnow")
     broker.publish("camera", b"\xff\xd8")
+    broker.publish("$aws/things/a", b"\x1f\x8b\x08")
+    broker.publish("$SYS/broker/uptime", b"1")
     broker.flush()
     found = {row.pattern: row for row in mqtt.profile(spark, **cluster).collect()}
+    assert found.pop("$aws/things/a").kinds == "gzip"
     assert list(found) == ["tele/+/SENSOR", "camera", "door/\\x1b[2J"]
     sensors, camera, door = found.values()
     assert (sensors.topics, sensors.messages, sensors.kinds) == (3, 302, "JSON object (301), text (1)")

@@ -12,11 +12,14 @@ from typing import Unpack
 from pyspark.sql import Column, DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from sluicemq.columns.messages import read_messages
 from sluicemq.columns.validity import is_utf8
+from sluicemq.formats.compression import GZIP_SIGNATURE
 from sluicemq.formats.positions import LATEST, PositionLike
 from sluicemq.spark.cluster import Cluster
 from sluicemq.spark.exploring.patterns import find_patterns
-from sluicemq.spark.reading import read
+from sluicemq.spark.log import read_records
+from sluicemq.spark.selection import select_messages
 
 MOST_GROUPS = 200_000
 """The most pairs of topic and payload kind that reach the driver."""
@@ -47,8 +50,14 @@ def profile(
 
     Its columns are `pattern`, the numbers of its `topics` and `messages`, `per_minute` (between the first and the last
     of all messages), `mean_bytes`, the payloads' `kinds` by their look, and the latest `example_topic` and `example`.
+
+    Unlike in `read`, the filter `#` also covers topics such as `$aws/…`. It leaves out only `$SYS`.
     """
-    messages = read(spark, topic, start=start, end=end, archive=archive, **cluster)
+    records = read_records(spark, start, end, archive, cluster)
+    if topic == "#":
+        messages = read_messages(records).where(~F.col("topic").startswith("$SYS/"))
+    else:
+        messages = select_messages(records, topic)
     at_ms = F.unix_millis("timestamp")
     example = F.substring("payload", 1, _EXAMPLE_BYTES)
     groups = (
@@ -86,6 +95,7 @@ def _kind() -> Column:
             F.col("topic").startswith("spBv1.0/") & ~F.col("topic").startswith("spBv1.0/STATE/"),
             "Sparkplug B",
         )
+        .when(F.substring("payload", 1, len(GZIP_SIGNATURE)) == F.lit(GZIP_SIGNATURE), "gzip")
         .when(~is_utf8(text), "binary")
     )
     for name, pattern in _KINDS.items():
@@ -102,7 +112,7 @@ def _summary(
     count = kinds.total()
     usual = kinds.most_common(1)[0][0]
     latest = max((group for group in groups if group.kind == usual), key=lambda group: group.last_ms)
-    is_binary = usual in ("binary", "Sparkplug B")
+    is_binary = usual in ("binary", "gzip", "Sparkplug B")
     return (
         _printable(pattern),
         len({group.topic for group in groups}),
