@@ -35,19 +35,26 @@ def parse_configured(
         name: one for name, one in {**startup.SHARED_FLAGS, **(variables or {})}.items() if name in flags
     }
     own = flags.keys() - shared.keys() if table else set()
+    repeatable = own & {one.dest for one in parser._actions if isinstance(one, argparse._AppendAction)}
     early = argparse.ArgumentParser(parser.prog, add_help=False)
     for each in (early, parser):
         each.add_argument("--config", type=Path, metavar="FILE", help=FILE_HELP)
     try:
         unknown = startup.load_configuration(early.parse_known_args(words)[0].config, {table: own})
         values = {name: startup.configured_text(variable) for name, variable in shared.items()}
-        values |= {name: value for name in own for value in startup.configured_flag(table, name)}
+        values |= {name: value for name in own - repeatable for value in startup.configured_flag(table, name)}
+        lists = {name: startup.configured_flag(table, name, repeatable=True) for name in repeatable}
     except ConfigurationError as error:
         parser.exit(2, f"{parser.prog}: {printable(str(error))}\n")
     # As leading flags, so that argparse validates them and the real flags override them.
     leading = [f"{flags[name]}={value}" for name, value in values.items() if value is not None]
+    leading += [f"{flags[name]}={value}" for name, listed in lists.items() for value in listed]
     given = argparse.Namespace()
     try:
-        return parser.parse_args([*leading, *words], given)
+        parser.parse_args([*leading, *words], given)
+        for name, listed in lists.items():
+            if listed and (overriding := getattr(given, name)[len(listed) :]):
+                setattr(given, name, overriding)
+        return given
     finally:  # A misspelt key may be why a required flag is missing.
         startup.warn_unknown(unknown, getattr(given, "log_format", None))

@@ -8,6 +8,7 @@ from contracts.kafka_topics import KafkaTopics
 from kafkaio.arguments import add_kafka_options
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.patterns import TopicPattern
 from telemetry.settings import add_telemetry_options
 
 AVAILABLE_NOW = "available-now"
@@ -31,6 +32,36 @@ def sink_parser(program: str, description: str, interval_ms: int | None = None) 
     parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="prefix of all Kafka topics")
     add_telemetry_options(parser)
     return parser
+
+
+def add_archive_limits(parser: argparse.ArgumentParser, prefix: str = "") -> None:
+    """Add the archive's `--topic-filter` and `--keep-days`, with a prefix to their names."""
+    parser.add_argument(
+        f"--{prefix}topic-filter",
+        action="append",
+        type=_topic_filter,
+        metavar="FILTER",
+        help="archive only messages that match an MQTT filter; repeatable; default: all, including $SYS",
+    )
+    parser.add_argument(
+        f"--{prefix}keep-days",
+        type=_days,
+        metavar="N",
+        help="days after which archived messages are deleted; default: never",
+    )
+
+
+def _topic_filter(text: str) -> str:
+    try:
+        return TopicPattern.parse(text).filter
+    except ContractError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def _days(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError("must be a whole number of at least 1; omit it to keep everything")
+    return int(text)
 
 
 def check_positive(

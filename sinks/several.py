@@ -14,7 +14,7 @@ from configuration.arguments import parse_configured
 from kafkaio.arguments import parsed_kafka
 from sinks import job as persisted
 from sinks.archive import job as archive
-from sinks.command_line import AVAILABLE_NOW, named_topics, sink_parser
+from sinks.command_line import AVAILABLE_NOW, add_archive_limits, named_topics, sink_parser
 from sinks.historical import job as historical
 from sinks.messages import job as messages
 from sinks.running import RETRY_SECONDS, Sink, run_sinks
@@ -46,6 +46,7 @@ def parse_arguments(
         "--archive-format", choices=list(ArchiveFormat), default=ArchiveFormat.PARQUET,
         help="Parquet files, or a Delta Lake table (requires the Delta jars)",
     )  # fmt: skip
+    add_archive_limits(parser, "archive-")
     given = parse_configured(parser, arguments, "sinks")
     named_topics(parser, given)
     telemetry = parsed_telemetry(parser, given)
@@ -58,7 +59,10 @@ def parse_arguments(
         sinks.append(persisted.persisted_sink(persisted.parse_arguments([*shared, "--store", given.store])))
     if given.archive:
         location = ["--archive", given.archive, "--format", given.archive_format]
-        sinks.append(archive.archive_sink(archive.parse_arguments([*shared, *location])))
+        limits = [f"--topic-filter={one}" for one in given.archive_topic_filter or ()]
+        if given.archive_keep_days:
+            limits.append(f"--keep-days={given.archive_keep_days}")
+        sinks.append(archive.archive_sink(archive.parse_arguments([*shared, *location, *limits])))
     if given.message_store:
         sinks.append(messages.parse_arguments([*shared, "--database", given.message_store]).sink())
     if given.statistics_store:

@@ -31,7 +31,9 @@ from admin.stack.health_watch import watching_health
 from admin.stack.kafka import HEAP_MIB
 from configuration.sources import file_path
 from sluicemq.formats.archive import ArchiveFormat
+from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.patterns import TopicPattern
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084
@@ -97,6 +99,20 @@ def up(
     archive_format: Annotated[
         ArchiveFormat, typer.Option(help="Parquet files or a Delta Lake table.")
     ] = ArchiveFormat.PARQUET,
+    archive_topic_filter: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="FILTER",
+            help="Archive only messages that match an MQTT filter. Repeatable.",
+            show_default="all, including $SYS",
+        ),
+    ] = None,
+    archive_keep_days: Annotated[
+        int | None,
+        typer.Option(
+            min=1, metavar="N", help="Days after which archived messages are deleted.", show_default="never"
+        ),
+    ] = None,
     message_store: Annotated[
         str | None,
         typer.Option(
@@ -198,6 +214,8 @@ def up(
         store=store,
         archive=archive,
         archive_format=archive_format,
+        archive_filters=_archive_filters(archive_topic_filter or []),
+        archive_keep_days=archive_keep_days,
         message_store=message_store,
         statistics=statistics,
         statistics_store=statistics_store,
@@ -275,3 +293,10 @@ def request_stop(_number: int, _frame: FrameType | None) -> None:
         signal.signal(number, signal.SIG_IGN)
     notify("Stopping …")
     raise StopRequested
+
+
+def _archive_filters(given: list[str]) -> tuple[str, ...]:
+    try:
+        return tuple(TopicPattern.parse(one).filter for one in given)
+    except TopicError as error:
+        raise typer.BadParameter(str(error), param_hint="--archive-topic-filter") from None

@@ -84,6 +84,10 @@ class StackOptions:
     archive: str | None = None
     """Path or Spark-supported URI of the message archive; None disables it."""
     archive_format: ArchiveFormat = ArchiveFormat.PARQUET
+    archive_filters: tuple[str, ...] = field(default=(), kw_only=True)
+    """The MQTT filters of the messages to archive; empty for all."""
+    archive_keep_days: int | None = field(default=None, kw_only=True)
+    """None keeps archived messages forever."""
     message_store: str | None = None
     """The message store's URL; None disables it."""
     statistics: bool = False
@@ -389,6 +393,8 @@ def _sinks(options: StackOptions, data: DataFolder, own_store: ValkeyServer | No
         options.archive_format,
         options.message_store,
         (options.statistics_store or data.statistics) if options.statistics else None,
+        options.archive_filters,
+        options.archive_keep_days,
     )
 
 

@@ -50,6 +50,10 @@ class Sinks:
     """A database's URL."""
     statistics: str | None = None
     """A database's URL."""
+    archive_filters: tuple[str, ...] = ()
+    """The MQTT filters of the messages to archive; empty for all."""
+    archive_keep_days: int | None = None
+    """None keeps archived messages forever."""
 
     def __bool__(self) -> bool:
         """Whether any sink is enabled."""
@@ -134,6 +138,9 @@ def sink_part(
     command += ["--kafka", kafka, *job_options]
     if sinks.archive:
         command += ["--archive", sinks.archive, "--archive-format", sinks.archive_format]
+        command += [f"--archive-topic-filter={one}" for one in sinks.archive_filters]
+        if sinks.archive_keep_days is not None:
+            command.append(f"--archive-keep-days={sinks.archive_keep_days}")
     # URLs may contain passwords, so keep them off the command line. An empty value masks an inherited one.
     environment = {**submit_environment(), **{name: url or "" for name, url in sinks.urls.items()}}
     environment |= cluster.environment() if cluster else {}

@@ -8,6 +8,7 @@ staging      writes files to a hidden directory, then moves them into place
 destination  the supervisor's interface to an archive
 parquet      the Parquet backend
 compaction   merges each hour's small Parquet files
-delta        the Delta Lake backend, which has its own log and compaction
+retention    removes expired hours of Parquet files
+delta        the Delta Lake backend, which has its own log, compaction and retention
 job          the entry point
 """

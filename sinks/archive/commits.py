@@ -18,11 +18,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from sinks.archive.folder import AlreadyExistsError, Folder
-from sluicemq.formats.archive import PARQUET_DETAILS
+from sluicemq.formats.archive import PARQUET_DETAILS, PARQUET_LOG
 
 STAGING = "_staging"
 """The directory for uncommitted files; readers ignore it."""
-_LOG = "_spark_metadata"
 _VERSION = "v1"
 KEPT_COMMITS = 10
 """A commit must survive between a reader's listing and its read. Spark needs the last two."""
@@ -97,7 +96,7 @@ class Commits:
         Args:
             base: The latest commit.
             intent: The files to add.
-            left_out: The files that they supersede.
+            left_out: The files that they supersede, or that have expired.
             positions: The next offset of each partition; None keeps those of `base`.
             forgotten: Superseded files that have since been deleted.
 
@@ -139,6 +138,9 @@ class Commits:
         deleted = {path for path, at_ms in snapshot.left_out.items() if at_ms <= before_ms} - current
         for path in deleted:
             self._folder.delete(path)
+        for hour in {path.rpartition("/")[0] for path in deleted} - {file.hour for file in snapshot.files}:
+            self._folder.delete_if_empty(hour)
+            self._folder.delete_if_empty(hour.partition("/")[0])
         for number in self._numbers()[:-KEPT_COMMITS]:
             self._folder.delete(_commit_path(number))
         kept = set(self._numbers())
@@ -153,7 +155,7 @@ class Commits:
         return deleted
 
     def _numbers(self) -> list[int]:
-        names = (found.path.rpartition("/")[2].partition(".") for found in self._folder.list(_LOG))
+        names = (found.path.rpartition("/")[2].partition(".") for found in self._folder.list(PARQUET_LOG))
         return sorted(int(number) for number, _, kind in names if kind == "compact" and number.isdecimal())
 
     def _encode(self, snapshot: Snapshot, details_path: str) -> str:
@@ -191,7 +193,7 @@ class Commits:
 
 
 def _commit_path(number: int) -> str:
-    return f"{_LOG}/{number}.compact"
+    return f"{PARQUET_LOG}/{number}.compact"
 
 
 def _number_of(details_path: str) -> int | None:

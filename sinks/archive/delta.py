@@ -8,6 +8,7 @@ crash after the commit   → the next query resumes from the committed offsets
 concurrent writer        → Delta silently ignores a second commit from the same offsets; that writer detects the
                            mismatch and restarts from the table's offsets
 concurrent compaction    → no conflict, since an append reads nothing
+crash during an expiry   → it is one commit; VACUUM deletes the files later
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from sinks.errors import DeltaMissingError, ForeignTableError
 from sluicemq.columns.archive import delta_positions, delta_table
 from sluicemq.formats.archive import (
     DELTA_CLASS,
+    DELTA_KNOWN_POSITIONS,
     DELTA_LOG,
     DELTA_PACKAGE,
     DELTA_POSITIONS,
@@ -36,6 +38,7 @@ from sluicemq.formats.archive import (
 )
 
 _APPLICATION = "sluicemq-archive"
+_COMMIT_METADATA = "spark.databricks.delta.commitInfo.userMetadata"
 _VACUUM_SECONDS = 86_400.0
 """Only daily, since VACUUM lists the whole directory."""
 
@@ -89,6 +92,17 @@ class DeltaArchive(Archive):
         )
         check_begins(self.positions(), ends)
 
+    @override
+    def expire(self, before_at: float) -> None:
+        if not self._exists():
+            return
+        # In an idle table, these commits push the last batch's out of the log.
+        self._spark.conf.set(_COMMIT_METADATA, json.dumps({DELTA_KNOWN_POSITIONS: self.positions()}))
+        try:
+            self._spark.sql(f"DELETE FROM {self._table} WHERE {_ended_by(before_at)}")  # noqa: S608 # nosec B608
+        finally:
+            self._spark.conf.unset(_COMMIT_METADATA)
+
     def compact(self) -> int:
         """Run OPTIMIZE on completed hours, and VACUUM once a day.
 
@@ -96,13 +110,9 @@ class DeltaArchive(Archive):
         """
         if not self._exists():
             return 0
-        over = time.gmtime(self._compaction.clock() - self._compaction.settle_seconds)
-        today = time.strftime("%Y-%m-%d", over)
+        settled = _ended_by(self._compaction.clock() - self._compaction.settle_seconds)
         # This commit carries no offsets: a concurrent append would make them stale.
-        done = self._spark.sql(
-            f"OPTIMIZE {self._table}"
-            f" WHERE date < DATE'{today}' OR (date = DATE'{today}' AND hour < '{over.tm_hour:02}')"
-        ).select("metrics.numFilesRemoved")
+        done = self._spark.sql(f"OPTIMIZE {self._table} WHERE {settled}").select("metrics.numFilesRemoved")
         row = done.first()
         now = time.monotonic()
         if self._vacuumed_at is None or now - self._vacuumed_at >= _VACUUM_SECONDS:
@@ -114,6 +124,11 @@ class DeltaArchive(Archive):
         if not self._table_exists:
             self._table_exists = any(found.path.endswith(".json") for found in self._folder.list(DELTA_LOG))
         return self._table_exists
+
+
+def _ended_by(at: float) -> str:
+    """An SQL condition on the partition columns: the hour has ended by this time, in epoch seconds."""
+    return time.strftime("date < DATE'%Y-%m-%d' OR (date = DATE'%Y-%m-%d' AND hour < '%H')", time.gmtime(at))
 
 
 def is_available(spark: SparkSession) -> bool:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import logging
 import threading
-from collections.abc import Iterable, Mapping
+import time
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -21,6 +22,7 @@ from sinks.outcomes import Counters
 from sinks.progress import Progress
 
 _log = logging.getLogger(__name__)
+_DAY_SECONDS = 86_400
 
 
 class Archive(Protocol):
@@ -38,6 +40,10 @@ class Archive(Protocol):
         """
         ...
 
+    def expire(self, before_at: float) -> None:
+        """Atomically remove the hours that have ended by this time, in epoch seconds. The positions stay."""
+        ...
+
     def compact(self) -> int:
         """Merge small files and delete obsolete ones; returns the number merged."""
         ...
@@ -48,10 +54,14 @@ class ArchiveDestination(Destination):
 
     remedy = "use a separate archive directory for each Kafka cluster"
 
-    def __init__(self, archive: Archive, topic: str) -> None:
-        """`topic`: the Kafka topic that is archived."""
+    def __init__(
+        self, archive: Archive, topic: str, filters: Sequence[str] = (), keep_days: int | None = None
+    ) -> None:
+        """`topic` is Kafka's and `filters` are MQTT's. By default, all messages are kept forever."""
         self._archive = archive
         self._topic = topic
+        self._filters = filters
+        self._keep_days = keep_days
 
     @override
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
@@ -62,13 +72,18 @@ class ArchiveDestination(Destination):
     def writer(
         self, positions: Mapping[int, int | None], progress: Progress, stopping: threading.Event
     ) -> ArchiveWriter:
-        return ArchiveWriter(self._archive, self._topic, dict(positions), progress, stopping)
+        return ArchiveWriter(self._archive, self._topic, dict(positions), progress, stopping, self._filters)
 
     def problem(self) -> None:
         """See the protocol; an archive has no server to misconfigure."""
 
     def tidy(self) -> None:
-        """Compact completed hours."""
+        """Remove expired hours, and compact completed ones."""
+        if self._keep_days is not None:
+            try:
+                self._archive.expire(max(0, int(time.time()) - self._keep_days * _DAY_SECONDS))
+            except Exception as error:  # the next call tries again
+                _log.warning("Cannot remove the archive's expired hours: %s", last_cause(str(error)))
         try:
             compacted = self._archive.compact()
         except Exception as error:  # a failed compaction must not stop archiving
@@ -91,6 +106,7 @@ class ArchiveWriter:
     known: dict[int, int | None]
     progress: Progress
     stopping: threading.Event
+    filters: Sequence[str] = ()
     checkpoint: str = ""
     """The query's checkpoint directory; set it before the query starts."""
     failure: SinkError | None = None
@@ -111,7 +127,7 @@ class ArchiveWriter:
             ends = batch_ends(self.checkpoint, batch_id, self.topic)
             if any(end < begins.get(partition, 0) for partition, end in ends.items()):
                 raise PositionLostError(f"the offsets of {self.topic} have gone back to {ends}")
-            self.archive.append(archived_records(batch), begins, {**begins, **ends})
+            self.archive.append(archived_records(batch, self.filters), begins, {**begins, **ends})
         except SinkError as error:
             self.failure = error
             raise

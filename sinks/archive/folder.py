@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import uuid
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -116,6 +117,15 @@ class Folder:
     def delete(self, path: str) -> None:
         """Delete a file or directory tree, if it exists."""
         self._files.delete(self._path(path), True)
+
+    def delete_if_empty(self, path: str) -> None:
+        """Delete a directory, unless it has entries or cannot be deleted."""
+        with suppress(OSError, Py4JJavaError):
+            if self._local is not None:
+                # Hadoop would also delete a file that arrives after its check.
+                (self._local / path).rmdir()
+            else:
+                self._files.delete(self._path(path), False)
 
     def absolute(self, path: str) -> str:
         """The absolute path, for Spark's readers and writers."""

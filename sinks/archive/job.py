@@ -22,7 +22,7 @@ from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.archive.destination import Archive, ArchiveDestination, ArchiveWriter
 from sinks.archive.parquet import ParquetArchive
-from sinks.command_line import check_positive, named_topics, sink_parser
+from sinks.command_line import AVAILABLE_NOW, add_archive_limits, check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.running import Sink, Source, SparkSettings, run_sink, start_triggered
@@ -58,6 +58,10 @@ class Settings:
     tidy_seconds: int = TIDY_SECONDS[ArchiveFormat.PARQUET]
     compaction: CompactionSettings = field(default_factory=CompactionSettings)
     telemetry: TelemetrySettings = field(default_factory=TelemetrySettings)
+    filters: tuple[str, ...] = ()
+    """The MQTT filters of the messages to archive; empty for all."""
+    keep_days: int | None = None
+    """None keeps messages forever."""
 
 
 def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
@@ -71,6 +75,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         "--format", choices=list(ArchiveFormat), default=ArchiveFormat.PARQUET,
         help="Parquet files, or a Delta Lake table (requires the Delta jars)",
     )  # fmt: skip
+    add_archive_limits(parser)
     parser.add_argument(
         "--file-mib", type=int, default=default.target_bytes >> 20, metavar="N",
         help="target size of compacted files",
@@ -81,11 +86,11 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     )  # fmt: skip
     parser.add_argument(
         "--grace-seconds", type=int, default=int(default.grace_seconds), metavar="N",
-        help="how long files replaced by compaction are kept for running readers; Delta uses its own setting",
+        help="how long replaced and expired files are kept for running readers; Delta uses its own setting",
     )  # fmt: skip
     parser.add_argument(
         "--tidy-seconds", type=int, metavar="N",
-        help="how often to look for hours to compact; default: "
+        help="how often to look for hours to compact or remove; default: "
         + ", ".join(f"{seconds} ({form})" for form, seconds in TIDY_SECONDS.items()),
     )  # fmt: skip
     given = parse_configured(parser, arguments, "archive")
@@ -98,6 +103,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     return Settings(
         parsed_kafka(parser, given), given.archive, topics, given.trigger, given.interval_ms,
         ArchiveFormat(given.format), given.tidy_seconds, compaction, parsed_telemetry(parser, given),
+        tuple(given.topic_filter or ()), given.keep_days,
     )  # fmt: skip
 
 
@@ -120,15 +126,23 @@ def open_archive(spark: SparkSession, settings: Settings) -> Archive:
     return made(spark, settings.archive, settings.compaction)
 
 
+def _open_destination(spark: SparkSession, settings: Settings) -> ArchiveDestination:
+    archive = open_archive(spark, settings)
+    destination = ArchiveDestination(archive, settings.topics.publishes, settings.filters, settings.keep_days)
+    # Such a run may end before the supervisor first tidies.
+    if settings.trigger == AVAILABLE_NOW and settings.keep_days and archive.positions():
+        destination.tidy()
+    return destination
+
+
 def supervised(spark: SparkSession, settings: Settings, started: Callable[[], None]) -> Supervisor:
     """The supervisor of an archive."""
-    topic = settings.topics.publishes
     return Supervisor(
         start=lambda writer, checkpoint: start_query(spark, settings, writer, checkpoint),
         started=started,
         kafka=settings.kafka,
-        topic=topic,
-        open=lambda: ArchiveDestination(open_archive(spark, settings), topic),
+        topic=settings.topics.publishes,
+        open=lambda: _open_destination(spark, settings),
         scratch=spark.conf.get("spark.local.dir", None),
         tidy_seconds=settings.tidy_seconds,
     )

@@ -18,6 +18,7 @@ from sinks.archive.commits import Commits
 from sinks.archive.compaction import CompactionSettings, compact_hours
 from sinks.archive.destination import Archive, check_begins
 from sinks.archive.folder import AlreadyExistsError, Folder
+from sinks.archive.retention import expire_hours
 from sinks.archive.staging import move_staged, write_staged
 from sinks.errors import PositionLostError
 
@@ -57,8 +58,13 @@ class ParquetArchive(Archive):
                     self._commits.withdraw(intent)
                     raise
 
+    @override
+    def expire(self, before_at: float) -> None:
+        expire_hours(self._commits, before_at, self._deleted)
+
     def compact(self) -> int:
         """Compact completed hours and delete obsolete files."""
-        compacted = compact_hours(self._spark, self._folder, self._commits, self._compaction, self._deleted)
-        self._deleted = self._commits.clean(self._compaction.grace_seconds)
-        return compacted
+        try:
+            return compact_hours(self._spark, self._folder, self._commits, self._compaction, self._deleted)
+        finally:  # the compaction may have failed for lack of space
+            self._deleted = self._commits.clean(self._compaction.grace_seconds)

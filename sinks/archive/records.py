@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import operator
+from collections.abc import Sequence
+from functools import reduce
+
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
+from sluicemq.columns.filters import NamedFilter
 from sluicemq.columns.messages import decoded_headers
 from sluicemq.columns.validity import is_utf8
 from sluicemq.formats.archive import PLAIN_COLUMNS, RAW_COLUMNS
@@ -13,12 +18,15 @@ from sluicemq.formats.message_table import PROBE_KEY
 _HOUR_SECONDS, _DAY_SECONDS = 3_600, 86_400
 
 
-def archived_records(records: DataFrame) -> DataFrame:
+def archived_records(records: DataFrame, filters: Sequence[str] = ()) -> DataFrame:
     """Records of `tbmq.msg.all` → the archive's raw, plain and partition columns, without probes and markers.
 
-    Records without a key are kept, although they are not MQTT messages.
+    With `filters`, only the messages that match one are kept. Otherwise all are, and so are records without a key.
     """
     is_message = ~F.col("key").eqNullSafe(F.lit(PROBE_KEY.encode()))
+    if filters:
+        topic = F.col("key").cast("string")
+        is_message &= reduce(operator.or_, (NamedFilter.parse(one).matches(topic) for one in filters))
     # Use arithmetic, since date functions depend on the session time zone.
     seconds = F.unix_seconds("timestamp")
     hour = F.pmod(F.floor(seconds / _HOUR_SECONDS), F.lit(24))

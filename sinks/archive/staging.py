@@ -23,11 +23,14 @@ def write_staged(records: DataFrame, folder: Folder) -> list[tuple[str, DataFile
         .option("mapreduce.fileoutputcommitter.algorithm.version", "2")
         .parquet(folder.absolute(stage))
     )
-    return [
+    staged = [
         (found.path, DataFile(found.path[len(stage) + 1 :], found.size, found.modified_ms))
         for found in folder.list(stage)
         if found.path.endswith(".parquet")
     ]
+    if not staged:
+        folder.delete(stage)
+    return staged
 
 
 def move_staged(staged: Iterable[tuple[str, DataFile]], folder: Folder) -> None:

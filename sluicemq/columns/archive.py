@@ -14,10 +14,12 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from sluicemq.columns.offsets import before
 from sluicemq.columns.sources import has_source
 from sluicemq.formats.archive import (
+    DELTA_KNOWN_POSITIONS,
     DELTA_LOG,
     DELTA_PACKAGE,
     DELTA_POSITIONS,
     PARQUET_DETAILS,
+    PARQUET_LOG,
     PLAIN_COLUMNS,
     ArchiveFormat,
 )
@@ -26,6 +28,10 @@ from sluicemq.formats.positions import LogPosition, record_time
 
 _RECENT = 20
 """Delta commits to search for offsets before the full history; enough unless others change the table often."""
+_COLUMNS = (
+    "topic string, partition int, offset bigint, timestamp timestamp, timestampType int, key binary, value binary,"
+    " headers array<struct<key string, value binary>>, date date, hour int"
+)
 
 
 class Archive:
@@ -39,10 +45,9 @@ class Archive:
         """The records between two positions: Kafka's columns, and the partition columns `date` and `hour`.
 
         Raises:
-            ArchiveError: Spark lacks the Delta package.
+            ArchiveError: Spark lacks the Delta package, or the folder is empty.
         """
-        records = self._spark.read.format(self._format).load(self._path).drop(*PLAIN_COLUMNS)
-        records = records.where(~before(start) & before(end))
+        records = self._load().drop(*PLAIN_COLUMNS).where(~before(start) & before(end))
         if {"date", "hour"} <= set(records.columns):
             records = records.where(_in_hours(start, end))
         return records
@@ -59,11 +64,25 @@ class Archive:
             raise ArchiveError(f"{self._path} has no archive: give the folder of `sluicemq submit archive`")
         return found
 
-    def _files(self, pattern: str) -> DataFrame | None:
-        """The files that match a glob, read by Spark because a Connect client cannot reach them."""
+    def _load(self) -> DataFrame:
+        try:
+            records = self._spark.read.format(self._format).load(self._path)
+            records.schema  # noqa: B018 - Spark Connect analyzes a plan only on demand
+        except AnalysisException as error:
+            if "Unable to infer schema" not in str(error):
+                raise
+            self.positions()  # if there are any, every message was filtered out or has expired
+            return self._spark.read.schema(_COLUMNS).parquet(self._path)
+        return records
+
+    def _files(self, first: str, second: str) -> DataFrame | None:
+        """The files of two globs, if both match. Spark reads them, because a Connect client cannot reach them.
+
+        Given only one, Spark 4 first opens it as a stream's output folder, and logs a stack trace.
+        """
         reader = self._spark.read.format("binaryFile").option("ignoreMissingFiles", "true")
         try:
-            files = reader.load(f"{self._path}/{pattern}")
+            files = reader.load([f"{self._path}/{first}", f"{self._path}/{second}"])
             return files if files.inputFiles() else None
         except AnalysisException as error:
             if "PATH_NOT_FOUND" in str(error):
@@ -73,7 +92,8 @@ class Archive:
     @cached_property
     def _format(self) -> ArchiveFormat:
         """Reading a Delta Lake table as Parquet would include files that its log excludes."""
-        if self._files(f"{DELTA_LOG}/{{{0:020}.json,*.checkpoint.*}}") is None:
+        commits = f"{DELTA_LOG}/{{{0:020}.json,*.checkpoint.*}}"
+        if self._files(commits, commits) is None:
             return ArchiveFormat.PARQUET
         if not has_source(self._spark, ArchiveFormat.DELTA):
             raise ArchiveError(
@@ -88,7 +108,7 @@ class Archive:
         Such details may belong to an attempt that failed. Its intent then lists files that the archive lacks, or has
         been withdrawn in favor of another attempt with the same number. Offsets that are too low do no harm.
         """
-        files = self._files(f"{PARQUET_DETAILS}/*.{{json,intent}}")
+        files = self._files(f"{PARQUET_DETAILS}/*.{{json,intent}}", PARQUET_LOG)
         if files is None:
             return None
         stored = {
@@ -115,11 +135,15 @@ def delta_table(path: str) -> str:
 
 def delta_positions(spark: SparkSession, path: str) -> dict[int, int] | None:
     """The offsets of the latest commit that has any; compactions and other writers' commits have none."""
-    for limit in (f" LIMIT {_RECENT}", ""):
+    for key, limit in (
+        (DELTA_POSITIONS, f" LIMIT {_RECENT}"),
+        (DELTA_POSITIONS, ""),
+        (DELTA_KNOWN_POSITIONS, ""),
+    ):
         history = spark.sql(f"DESCRIBE HISTORY {delta_table(path)}{limit}")
-        with_offsets = history.where(history["userMetadata"].contains(DELTA_POSITIONS))
+        with_offsets = history.where(history["userMetadata"].contains(key))
         if newest := with_offsets.orderBy("version", ascending=False).first():
-            return _by_partition(json.loads(newest["userMetadata"])[DELTA_POSITIONS])
+            return _by_partition(json.loads(newest["userMetadata"])[key])
     return None
 
 

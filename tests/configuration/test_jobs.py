@@ -105,3 +105,24 @@ def test_tbmq_names_reach_the_jobs_and_the_spark_api(toml, monkeypatch, capsys):
     assert (limits.messages, limits.ttl_seconds) == (9, 60)
     assert sink.parse_arguments([*config, "--limit", "3"]).store.limits.messages == 3
     assert capsys.readouterr().err == ""
+
+
+def test_the_archives_limits_come_from_the_file_or_the_flags(toml, monkeypatch):
+    def limits(*flags):
+        [settings], _, _ = several.parse_arguments(["--kafka=k:1", "--archive=there", *flags])
+        return settings.filters, settings.keep_days
+
+    monkeypatch.setattr(archive, "archive_sink", lambda settings: settings)
+    assert limits() == ((), None)
+    config = "--config", str(toml('[archive]\ntopic_filter = ["a,b/#", "$aws/#"]\nkeep_days = 9'))
+    assert limits(*config) == (("a,b/#", "$aws/#"), 9)
+    assert limits(*config, "--archive-topic-filter=#", "--archive-keep-days=2") == (("#",), 2)
+
+
+@pytest.mark.parametrize(
+    "flag", ["--topic-filter=a/#/b", "--topic-filter=", "--keep-days=0", "--keep-days=1h"]
+)
+def test_an_invalid_limit_of_the_archive_is_named(flag, capsys):
+    with pytest.raises(SystemExit):
+        archive.parse_arguments(["--kafka=k:1", "--archive=there", flag])
+    assert f"argument {flag.partition('=')[0]}: " in capsys.readouterr().err

@@ -103,6 +103,12 @@ def test_a_gap_is_an_error_if_the_range_needs_it(spark, broker, cluster, archive
     assert numbers(spark, archive, end=FIRST_MS + HOUR_MS, **cluster) == [0, 1]
 
 
+def test_an_archive_whose_messages_have_all_expired_continues_into_kafka(spark, cluster, archive):
+    commit = archive / "_spark_metadata" / "0.compact"
+    commit.write_text("\n".join(commit.read_text().splitlines()[:2]))
+    assert numbers(spark, archive, start=FIRST_MS, **cluster) == [6, 7, 8, 9]
+
+
 def test_another_folder_is_reported(spark, tmp_path):
     with pytest.raises(ValueError, match="has no archive"):
         mqtt.read(spark, archive=tmp_path)

@@ -117,3 +117,9 @@ def test_delta_jars_are_only_used_for_delta_archives(tmp_path: Path) -> None:
     assert not any(name in word for name in names for word in parquet)
     assert all(any(name in word for word in delta) for name in names)
     assert delta[-4:] == ["--archive", "there", "--archive-format", "delta"]
+
+
+def test_the_archives_limits_reach_the_job(tmp_path: Path) -> None:
+    with locked_data_folder(tmp_path) as data:
+        part = sink_part(data, "k:1", Sinks(archive="there", archive_filters=("#",), archive_keep_days=3))
+    assert part.command[-2:] == ["--archive-topic-filter=#", "--archive-keep-days=3"]

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Mapping
+from pathlib import Path
 
 from pyspark.sql import DataFrame, SparkSession
 
@@ -17,7 +18,7 @@ from routing.replay.replay import Replay
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.errors import PositionLostError
-from sluicemq.formats.archive import DELTA_SETTINGS, PLAIN_COLUMNS
+from sluicemq.formats.archive import DELTA_LOG, DELTA_SETTINGS, PLAIN_COLUMNS
 
 _VACUUM = "vacuum"
 
@@ -84,6 +85,19 @@ def extend_version_1(spark: SparkSession, place: str) -> list[int]:
     return [mqtt.read(spark, archive=f"{place}-old").count(), table.where("mqtt_topic IS NOT NULL").count()]
 
 
+def expire(spark: SparkSession, place: str) -> list[object]:
+    """Expire one of two hours after an empty batch; returns the other, and the offsets once no batch is in the log."""
+    spark.conf.set("spark.databricks.delta.properties.defaults.checkpointInterval", "2")
+    records = spark.range(2).selectExpr("id", "DATE'1970-01-01' AS date", "'0' || id AS hour")
+    archive = DeltaArchive(spark, place, CompactionSettings())
+    archive.append(records, {}, {0: 2})
+    archive.append(records.where("id > 5"), {0: 2}, {0: 5})
+    archive.expire(2 * 3_600 - 1)
+    for version in (0, 1):  # as Delta does after 30 days
+        Path(place, DELTA_LOG, f"{version:020}.json").unlink()
+    return [[row.hour for row in spark.read.format("delta").load(place).collect()], archive.positions()]
+
+
 def main(kafka: str, prefix: str, place: str) -> None:
     """Run the checks and print their results."""
     spark = SparkSession.builder.config(map=dict(DELTA_SETTINGS)).getOrCreate()
@@ -92,9 +106,8 @@ def main(kafka: str, prefix: str, place: str) -> None:
     rows, told = write_twice(spark, place)
     tasks = vacuum_tasks(spark, place)
     topics = extend_version_1(spark, place)
-    sys.stdout.write(
-        json.dumps({"received": seen, "rows": rows, "told": told, "tasks": tasks, "topics": topics}) + "\n"
-    )
+    found = {"received": seen, "rows": rows, "told": told, "tasks": tasks, "topics": topics}
+    sys.stdout.write(json.dumps(found | {"expired": expire(spark, f"{place}-expiring")}) + "\n")
     spark.stop()
 
 

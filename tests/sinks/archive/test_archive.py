@@ -17,10 +17,12 @@ from pyspark.sql import DataFrame, SparkSession
 import sluicemq.spark as mqtt
 from contracts import publish_record
 from routing.pipeline import route
-from sinks.archive.commits import Commits
+from routing.replay.replay import Replay
+from sinks.archive.commits import Commits, DataFile
 from sinks.archive.compaction import CompactionSettings, compact_hours
 from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.job import Settings, supervised
+from sinks.archive.retention import expire_hours
 from sinks.errors import SinkFailedError
 from sinks.supervision import Supervisor
 from sluicemq.formats.archive import PARTITION_COLUMNS, PLAIN_COLUMNS, RAW_COLUMNS
@@ -36,9 +38,9 @@ TIMEOUT = 150.0
 AT_ONCE = CompactionSettings(settle_seconds=0, grace_seconds=0)
 
 
-def archive_all(spark: SparkSession, publishes: Publishes, place: Path) -> Supervisor:
+def archive_all(spark: SparkSession, publishes: Publishes, place: Path, **options) -> Supervisor:
     """Archive the log up to its current end."""
-    settings = Settings(publishes.bootstrap, str(place), publishes.topics, "available-now")
+    settings = Settings(publishes.bootstrap, str(place), publishes.topics, "available-now", **options)
     supervisor = supervised(spark, settings, lambda: None)
     supervisor.run()
     return supervisor
@@ -143,8 +145,64 @@ def test_files_of_version_1_are_read_beside_new_ones_until_compaction_converts_t
     assert sorted(history.select("data", "topic", "client_id", "qos").collect()) == decoded
     folder, commits = commits_of(spark, tmp_path)
     compact_hours(spark, folder, commits, AT_ONCE)
+    documented = (Path(__file__).parents[3] / "docs/sinks.md").read_text().split("```sql")[1].split("```")[0]
+    with duckdb.connect() as database:  # while the replaced files are still there
+        assert sum(row[1] for row in database.sql(documented.replace("DIR", str(tmp_path))).fetchall()) == 20
     commits.clean(grace_seconds=0)
     assert plain() == decoded[:20]
+
+
+def test_filtered_and_expired_messages_do_not_return(spark, publishes, tmp_path):
+    replay = Replay(spark, publishes.bootstrap, publishes.topics, archive=str(tmp_path))
+    publishes.publish(7)
+    archive_all(spark, publishes, tmp_path, filters=("other/#",))
+    assert rows(replay.messages()) == list((tmp_path / "_staging").iterdir()) == []
+    publishes.publish(7)
+    publishes.publish(7, at_ms=int(time.time() * 1_000) - 23 * HOUR_MS)
+    archive_all(spark, publishes, tmp_path, filters=("t/1", "+/1", "+/2"))
+    assert sorted(int(value) for _, _, value in rows(replay.messages())) == [8, 9, 15, 16]
+    archive_all(spark, publishes, tmp_path, keep_days=1, compaction=AT_ONCE)
+    assert len(list(tmp_path.glob("date=*"))) == 1
+    publishes.publish(1)
+    history = mqtt.read(
+        spark, archive=tmp_path, kafka=publishes.bootstrap, topic_prefix=publishes.topics.prefix
+    )
+    assert sorted(int(row.payload) for row in history.select("payload").collect()) == [15, 16, 21]
+
+
+def test_an_expiry_survives_a_concurrent_batch_and_a_crash(spark, tmp_path, monkeypatch):
+    folder, commits = commits_of(spark, tmp_path)
+    other, announce, delete = Commits(folder), commits.announce, folder.delete
+
+    def append(hour, offset):
+        file = DataFile(f"date=1970-01-01/hour={hour:02}/{offset}.parquet", 0, 0)
+        folder.create(file.path, "")
+        other.commit(other.latest(), other.announce([file]), positions={0: offset})
+        return file
+
+    def overtaken(added):
+        monkeypatch.undo()
+        append(0, 3)
+        return announce(added)
+
+    def crash(path):
+        delete(path)
+        raise OSError("killed")
+
+    append(0, 1)
+    kept = append(1, 2)
+    monkeypatch.setattr(commits, "announce", overtaken)
+    expire_hours(commits, 2 * 3_600 - 1)
+    commits.clean(grace_seconds=3_600)
+    assert len(files(tmp_path)) == 3  # for running readers
+    monkeypatch.setattr(folder, "delete", crash)
+    with pytest.raises(OSError, match="killed"):
+        commits.clean(grace_seconds=0)
+    _, restarted = commits_of(spark, tmp_path)
+    assert (restarted.latest().files, restarted.latest().positions) == ((kept,), {0: 3})
+    restarted.clean(grace_seconds=0)
+    assert list(tmp_path.glob("date=*/*")) == [tmp_path / kept.hour]
+    assert files(tmp_path) == [tmp_path / kept.path]
 
 
 def test_an_unsettled_hour_is_not_compacted(

@@ -137,6 +137,7 @@ def check_in_spark(publishes: Publishes, place: Path, folder: Path) -> None:
     assert (found["rows"], found["told"]) == (3, True)
     assert found["tasks"] <= 16
     assert found["topics"] == [6, 3]
+    assert found["expired"] == [["01"], {"0": 5}]
 
 
 def test_missing_delta_jars_are_reported(spark: SparkSession, tmp_path: Path) -> None:

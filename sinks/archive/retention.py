@@ -1,0 +1,28 @@
+"""Removes expired hours from a Parquet archive.
+
+That is an ordinary commit, which keeps the offsets. The files are deleted after the grace period, like those that a
+compaction replaces, so neither a running reader nor a crash meets a part of an hour.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection
+from contextlib import suppress
+
+from sinks.archive.commits import Commits
+from sinks.archive.folder import AlreadyExistsError
+
+
+def expire_hours(commits: Commits, before_at: float, deleted: Collection[str] = ()) -> None:
+    """Remove the hours that have ended by `before_at`, in epoch seconds. `deleted` is as for `compact_hours`."""
+    first_kept = time.strftime("date=%Y-%m-%d/hour=%H", time.gmtime(before_at))
+    while True:
+        base = commits.latest()
+        # A year after 9999 begins with a sign, which sorts before the digits.
+        expired = [file.path for file in base.files if "date=0" <= file.hour < first_kept]
+        if not expired:
+            return
+        with suppress(AlreadyExistsError):
+            commits.commit(base, commits.announce([]), expired, forgotten=deleted)
+            return
