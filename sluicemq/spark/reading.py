@@ -12,7 +12,7 @@ from pyspark.sql.types import DataType
 
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition, PositionLike
 from sluicemq.spark.cluster import Cluster
-from sluicemq.spark.log import read_history, read_log, stream_log
+from sluicemq.spark.log import read_records, stream_log
 from sluicemq.spark.selection import MAX_AHEAD, select_messages
 
 
@@ -48,11 +48,7 @@ def read(
     Raises:
         ValueError: An argument is invalid.
     """
-    first, last = LogPosition.parse(start), LogPosition.parse(end)
-    if archive is None:
-        records = read_log(spark, first, last, cluster)
-    else:
-        records = read_history(spark, str(archive), first, last, cluster)
+    records = read_records(spark, start, end, archive, cluster)
     return select_messages(records, topic, schema, event_time, time_zone, max_ahead)
 
 
