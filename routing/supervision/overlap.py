@@ -57,6 +57,8 @@ class Overlap:
             QueryError, StreamingQueryException: The successor is of no use, and the predecessor has to continue.
         """
         began_at = time.monotonic()
+        if not self.must_catch_up:
+            self.skip_routed()  # while Spark plans, or the successor would begin with a burst of duplicates
         while not self._catches_up(began_at):
             if self.successor.awaitTermination(_FAILURE_SECONDS):  # type: ignore[arg-type]
                 raise QueryError("the next generation ended before it had caught up")

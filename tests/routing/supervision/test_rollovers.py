@@ -87,7 +87,9 @@ def test_hooks_with_lookups_are_reloaded_in_every_interval(router):
     assert router.supervisor.stats.rollovers == INTERVALS
 
 
-@pytest.mark.parametrize(("has_traffic", "skips"), [(False, []), (True, ["skip to 3110", "skip to 3210"])])
+@pytest.mark.parametrize(
+    ("has_traffic", "skips"), [(False, []), (True, ["skip to 3010", "skip to 3110", "skip to 3210"])]
+)
 def test_a_successor_that_is_writing_skips_what_is_routed_and_need_not_catch_up(router, has_traffic, skips):
     def stay_behind(number, _seconds):
         router.barrier.answering.add(number)
