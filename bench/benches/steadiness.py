@@ -12,7 +12,7 @@ _WARM_UP_SECONDS = 80.0
 """Includes the rollover that takes in the clients' own subscriptions."""
 _SLICES = 31
 """Of 4 s: more than two of the router's default intervals of 60 s."""
-_GOAL = 0.6
+_GOAL = 0.65
 _CHANGE_SHORTFALL = 0.9
 """A phase with a smaller share of the planned changes was too easy."""
 
@@ -39,6 +39,7 @@ def measure_steadiness(environment: Environment) -> Result:
         result.figures += phase_figures(name, phase)
     changes = at_least(_CHANGE_SHORTFALL * load.changes)
     result.figures += [
+        Figure("mean duration of a rollover", measured["changing"]["rollover_seconds"], "s"),
         Figure("subscription changes", measured["changing"]["change_rate"], "/s", changes),
         Figure("lost or duplicated", abs(measured["missing"]), "", at_most(0)),
     ]

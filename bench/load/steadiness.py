@@ -47,7 +47,7 @@ async def measure(load: SteadinessLoad) -> Measured:
 
 
 async def _phase(traffic: Traffic, churn: Churn, load: SteadinessLoad) -> Measured:
-    first = await _generation(load)
+    first = await asyncio.to_thread(router_metrics, load.router_metrics)
     rates, delays = [], []
     traffic.latencies.clear()
     changes, began_at = churn.changes, time.perf_counter()
@@ -58,13 +58,16 @@ async def _phase(traffic: Traffic, churn: Churn, load: SteadinessLoad) -> Measur
         delays.append(max(traffic.latencies, default=load.slice_seconds))
         traffic.latencies.clear()
     change_rate = (churn.changes - changes) / (time.perf_counter() - began_at)
-    last = await _generation(load)
-    rollovers = None if first is None or last is None else last - first
-    return {"rates": rates, "longest_delays": delays, "rollovers": rollovers, "change_rate": change_rate}
-
-
-async def _generation(load: SteadinessLoad) -> float | None:
-    return (await asyncio.to_thread(router_metrics, load.router_metrics)).get("generation")
+    last = await asyncio.to_thread(router_metrics, load.router_metrics)
+    added = {name: last[name] - first[name] for name in first.keys() & last.keys()}
+    completed = added.get("rollover_duration_seconds_count")
+    return {
+        "rates": rates,
+        "longest_delays": delays,
+        "rollovers": added.get("generation"),
+        "rollover_seconds": added["rollover_duration_seconds_sum"] / completed if completed else None,
+        "change_rate": change_rate,
+    }
 
 
 if __name__ == "__main__":
