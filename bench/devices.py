@@ -1,4 +1,4 @@
-"""Made-up power readings, in the payload shapes of Tasmota, Zigbee2MQTT, Shelly and Sparkplug B devices."""
+"""Made-up readings, in the payload shapes of Tasmota, Zigbee2MQTT, Shelly, LoRaWAN, OPC UA and Sparkplug B devices."""
 
 from __future__ import annotations
 
@@ -74,6 +74,45 @@ def mixed_messages(end: datetime, steps: int = 90) -> Iterator[Message]:
     yield _json("zigbee2mqtt/fridge", {"last_seen": at_ms + 86_400_000, "power": 9_000})
     yield "shelly-oven/events/rpc", b'{"params":{"ts":17982'
     yield "spBv1.0/home/NDATA/meter", b"\xff"
+
+
+def lorawan_uplink(number: int, at: datetime) -> Message:
+    """An uplink in the shape of ChirpStack's. Some have no tags, no location or no decoded object."""
+    device = f"{0xA84041000000 + number % 1_000:016x}"
+    receptions = [
+        {
+            "gatewayId": f"{0x16C001F153A1 + gateway:016x}",
+            "uplinkId": number % 65_536,
+            "nsTime": at.isoformat(),
+            "rssi": -60 - number % 50,
+            "snr": number % 40 / 4,
+            "location": {"latitude": 52.37403, "longitude": 4.88969} if gateway else {},
+            "metadata": {"region_config_id": "eu868", "region_common_name": "EU868"},
+        }
+        for gateway in range(1 + number % 3)
+    ]
+    tags = {"hall": "B"} if number % 2 else {}
+    lora = {"bandwidth": 125_000, "spreadingFactor": 7 + number % 6, "codeRate": "CR_4_5"}
+    uplink = {
+        "time": at.isoformat(),
+        "deviceInfo": {"applicationName": "climate", "devEui": device, "tags": tags},
+        "adr": True,
+        "fCnt": number,
+        "data": "y7gJrAIPAX//f/8=",
+        **({"object": {"celsius": number % 400 / 10, "humidity": number % 100}} if number % 5 else {}),
+        "rxInfo": receptions,
+        "txInfo": {"frequency": 868_100_000, "modulation": {"lora": lora}},
+    }
+    return _json(f"application/1/device/{device}/event/up", uplink)
+
+
+def opc_ua_message(number: int, at: datetime, tags: int = 200) -> Message:
+    """A message in the shape of OPC UA PubSub's JSON. Every tenth tag is a switch."""
+    time = at.isoformat()
+    values = ((number + tag) % 1_000 / 4 if tag % 10 else number % 2 == 0 for tag in range(tags))
+    payload = {f"T{tag}": {"Value": value, "SourceTimestamp": time} for tag, value in enumerate(values)}
+    fields = {"MessageId": str(number), "Messages": [{"DataSetWriterId": 1, "Payload": payload}]}
+    return _json(f"opcua/json/data/plc{number % 100}", fields)
 
 
 def _json(topic: str, fields: Mapping[str, Any]) -> Message:

@@ -1,49 +1,76 @@
-"""A Spark job that converts one backlog of payloads with `sluicemq.spark` and with Spark's `from_json`, in turn.
+"""A Spark job that converts backlogs of payloads with `sluicemq.spark` and with Spark's `from_json`, in turn.
 
 Run by spark-submit (bench.benches.payloads); arguments: bootstrap, a folder, the file for the result, the number of
-rounds, and the Kafka topic prefixes of the JSON and the Sparkplug B messages.
+rounds, and the Kafka topic prefix of the Sparkplug B messages.
 """
 
 from __future__ import annotations
 
 import json
 import sys
+import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 import sluicemq.spark as mqtt
 from bench.replay_job import timed
 from contracts.kafka_topics import KafkaTopics
 
-PLAIN, PLAIN_WITH_HEADERS = "from_json", "from_json on a read with headers"
-TYPED, OTHER_CASE, SPARKPLUG = "typed JSON", "typed JSON, names in another letter case", "Sparkplug B"
-_SCHEMA = "time timestamp, celsius double, humidity double, battery int, state string"
+PEER, OTHER_CASE, SPARKPLUG = "from_json", "flat, names in another letter case", "Sparkplug B"
+CASES = {
+    "flat": "flat",
+    "nested (LoRaWAN)": "nested",
+    "200 fields": "wide",
+    "200 nested tags (OPC UA)": "tags",
+    "200 nested tags, one message": "single",
+    OTHER_CASE: "cased",
+}
+"""The Kafka topic prefix of each case's backlog."""
+_FLAT = "time timestamp, celsius double, humidity double, battery int, state string"
 
 
-def main(bootstrap: str, _folder: str, output: str, rounds: str, prefix: str, sparkplug_prefix: str) -> None:
-    """Time each conversion; the first round is a warm-up."""
+def _seconds(build: Callable[[], DataFrame]) -> float:
+    began_at = time.monotonic()
+    timed(build())
+    return time.monotonic() - began_at
+
+
+def _fail_if(flagged: str) -> Column:
+    return F.expr(f"IF({flagged}, raise_error('a valid payload was flagged'), 0)")
+
+
+def main(bootstrap: str, _folder: str, output: str, rounds: str, sparkplug_prefix: str) -> None:
+    """Time each conversion, from the call that builds its plan; the first round is a warm-up."""
     spark = mqtt.session("sluicemq-bench")
     spark.sparkContext.setLogLevel("ERROR")
-    source = {"kafka.bootstrap.servers": bootstrap, "subscribe": KafkaTopics(prefix).publishes}
-    plain = [F.col("key").cast("string"), F.from_json(F.col("value").cast("string"), _SCHEMA)]
-    typed = ["topic", "data", "errors"]
-    reads = {
-        PLAIN: spark.read.format("kafka").options(**source).load().select(plain),
-        PLAIN_WITH_HEADERS: spark.read.format("kafka")
-        .options(**source, includeHeaders=True)
-        .load()
-        .select(plain),
-        TYPED: mqtt.read(spark, schema=_SCHEMA, kafka=bootstrap, topic_prefix=prefix).select(typed),
-        OTHER_CASE: mqtt.read(spark, schema=_SCHEMA.upper(), kafka=bootstrap, topic_prefix=prefix).select(
-            typed
-        ),
-        SPARKPLUG: mqtt.sparkplug_metrics(mqtt.read(spark, kafka=bootstrap, topic_prefix=sparkplug_prefix)),
-    }
-    seconds = [{name: timed(frame) for name, frame in reads.items()} for _ in range(int(rounds) + 1)]
-    for name, flagged in ((TYPED, "size(errors) > 0"), (SPARKPLUG, "error IS NOT NULL OR NOT in_sequence")):
-        if not reads[name].where(flagged).isEmpty():
-            raise RuntimeError(f"{name}: a valid payload was flagged")
+
+    def peer(prefix: str, schema: str) -> DataFrame:
+        source = {"kafka.bootstrap.servers": bootstrap, "subscribe": KafkaTopics(prefix).publishes}
+        records = spark.read.format("kafka").options(**source, includeHeaders=True).load()
+        return records.select(F.col("key").cast("string"), F.from_json(F.col("value").cast("string"), schema))
+
+    def typed(prefix: str, schema: str) -> DataFrame:
+        messages = mqtt.read(spark, schema=schema, kafka=bootstrap, topic_prefix=prefix)
+        return messages.select("topic", "data", _fail_if("size(errors) > 0"))
+
+    def sparkplug() -> DataFrame:
+        metrics = mqtt.sparkplug_metrics(mqtt.read(spark, kafka=bootstrap, topic_prefix=sparkplug_prefix))
+        return metrics.select("*", _fail_if("error IS NOT NULL OR NOT in_sequence"))
+
+    reads: dict[str, Callable[[], DataFrame]] = {SPARKPLUG: sparkplug}
+    for name, prefix in CASES.items():
+        schema = (
+            _FLAT
+            if prefix in ("flat", "cased")
+            else mqtt.infer_schema(spark, samples=50, kafka=bootstrap, topic_prefix=prefix)
+        )
+        reads[f"{PEER} {prefix}"] = partial(peer, prefix, schema)
+        reads[name] = partial(typed, prefix, schema.upper() if name == OTHER_CASE else schema)
+    seconds = [{name: _seconds(build) for name, build in reads.items()} for _ in range(int(rounds) + 1)]
     Path(output).write_text(json.dumps({name: [one[name] for one in seconds[1:]] for name in reads}))
     spark.stop()
 

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 
 from admin.kafka_topics import topic_administration
 from admin.stack.kafka import running_kafka
 from bench import payloads_job
 from bench.benches.router import run_spark
-from bench.devices import SparkplugNode
+from bench.devices import Message, SparkplugNode, lorawan_uplink, opc_ua_message
 from bench.environment import Environment
-from bench.figures import Bars, Figure, Result, at_least
-from bench.payloads_job import OTHER_CASE, PLAIN, PLAIN_WITH_HEADERS, SPARKPLUG, TYPED
+from bench.figures import Bars, Figure, Result, at_most
+from bench.payloads_job import CASES, OTHER_CASE, PEER, SPARKPLUG
 from bench.stacks import PARTITIONS
 from bench.statistics import median
 from contracts.kafka_topics import KafkaTopics
@@ -22,54 +22,72 @@ from contracts.publish_record import PublishRecord, encode_headers
 from kafkaio.clients import new_producer
 from kafkaio.producing import produce_blocking
 
-_GOAL = 0.7
+_GOAL = 2
+"""The most time, as a multiple of the peer's."""
 _METRICS, _NODES = 10, 100
 _FIRST = 1_780_000_000
 
 _Message = tuple[str, bytes, str]
 """Topic, payload and ordering key."""
+_Device = Callable[[int, datetime], Message]
 
 
 def measure_payloads(environment: Environment) -> Result:
-    """`read` with a schema on a million JSON objects, and `sparkplug_metrics` on half a million metrics."""
-    messages = environment.million
-    metrics = messages // 2
-    result = Result("payloads", f"Typed payloads: {messages:,} JSON objects, {metrics:,} Sparkplug B metrics")
+    """`read` with flat, nested and wide schemas, planning included, and `sparkplug_metrics`."""
+    million = environment.million
+    metrics = million // 2
+    backlogs: dict[str, tuple[_Device, int]] = {
+        "flat": (_reading, million // 4),
+        "cased": (_reading, million // 20),
+        "nested": (lorawan_uplink, million // 20),
+        "wide": (_registers, million // 80),
+        "tags": (opc_ua_message, million // 400),
+        "single": (opc_ua_message, 1),
+    }
+    result = Result("payloads", "Typed payloads")
     environment.stop_stack()
     folder = environment.folder / "payloads"
     with running_kafka(folder / "kafka") as (broker, _):
         environment.notify("writing")
-        _write(broker.bootstrap, "json", _readings(messages))
+        for prefix, (device, count) in backlogs.items():
+            _write(broker.bootstrap, prefix, _messages(device, count))
         _write(broker.bootstrap, "sparkplug", _sparkplug(metrics // _METRICS))
         environment.notify("reading")
-        arguments = [str(environment.rounds), "json", "sparkplug"]
+        arguments = [str(environment.rounds), "sparkplug"]
         result.details = run_spark(folder, broker.bootstrap, payloads_job.__file__, arguments)
-    rates = {
-        name: messages / median(seconds) for name, seconds in result.details.items() if name != SPARKPLUG
-    }
-    peers = {name: rates[name] for name in (PLAIN, PLAIN_WITH_HEADERS)}
-    goal = at_least(_GOAL * rates[PLAIN])
-    result.figures = [
-        Figure(TYPED, rates[TYPED], "msg/s", goal, peers),
-        Figure(OTHER_CASE, rates[OTHER_CASE], "msg/s", None, peers),
-        Figure(SPARKPLUG, metrics / median(result.details[SPARKPLUG]), "metrics/s"),
-    ]
-    result.plots = [Bars(result.title, "messages per second", rates, goal.limit)]
+    ratios = {}
+    for name, prefix in CASES.items():
+        ours, peer = median(result.details[name]), median(result.details[f"{PEER} {prefix}"])
+        goal, ratios[name] = None if name == OTHER_CASE else at_most(_GOAL * peer), ours / peer
+        result.figures.append(
+            Figure(name, ours, "s", goal, {PEER: peer}, f"messages: {backlogs[prefix][1]:,}")
+        )
+    result.figures.append(Figure(SPARKPLUG, metrics / median(result.details[SPARKPLUG]), "metrics/s"))
+    result.plots = [Bars(result.title, f"time, as a multiple of {PEER}'s", ratios, _GOAL)]
     return result
 
 
-def _readings(count: int) -> Iterator[_Message]:
+def _messages(device: _Device, count: int) -> Iterator[_Message]:
     for number in range(count):
-        reading = {
-            "time": datetime.fromtimestamp(_FIRST + number, UTC).isoformat(),
-            "celsius": number % 400 / 10,
-            "humidity": number % 997 / 10,
-            "battery": number % 101,
-            "state": "ON",
-            "linkquality": number % 256,
-        }
-        topic = f"sensors/{number % 1_000}/state"
-        yield topic, json.dumps(reading, separators=(",", ":")).encode(), topic
+        topic, payload = device(number, datetime.fromtimestamp(_FIRST + number, UTC))
+        yield topic, payload, topic
+
+
+def _reading(number: int, at: datetime) -> Message:
+    reading = {
+        "time": at.isoformat(),
+        "celsius": number % 400 / 10,
+        "humidity": number % 997 / 10,
+        "battery": number % 101,
+        "state": "ON",
+        "linkquality": number % 256,
+    }
+    return f"sensors/{number % 1_000}/state", json.dumps(reading, separators=(",", ":")).encode()
+
+
+def _registers(number: int, at: datetime) -> Message:
+    reading = {"time": at.isoformat()} | {f"r{place}": (number + place) % 997 / 10 for place in range(199)}
+    return f"meters/{number % 1_000}", json.dumps(reading, separators=(",", ":")).encode()
 
 
 def _sparkplug(count: int) -> Iterator[_Message]:

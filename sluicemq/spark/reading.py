@@ -1,4 +1,4 @@
-"""Reads MQTT messages with Spark's Kafka source. No Python runs per message."""
+"""Reads MQTT messages with Spark's Kafka source. No Python runs per message, except to inflate payloads."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ def read(
     event_time: str | Column | None = None,
     time_zone: str | None = None,
     max_ahead: timedelta | None = MAX_AHEAD,
+    inflate: bool = False,
     start: PositionLike = EARLIEST,
     end: PositionLike = LATEST,
     archive: str | Path | None = None,
@@ -40,6 +41,7 @@ def read(
         event_time: An expression for the column `event_time`, such as `data.time`; by default the time of the publish.
         time_zone: The zone of times that name none, such as `Europe/Berlin`; by default the session's.
         max_ahead: An `event_time` that is further ahead of Kafka's timestamp is rejected. None accepts any.
+        inflate: Whether `schema` also reads gzip and zlib payloads, of up to 1 MiB when inflated. That runs Python.
         start: The first position. Nothing outside the range is read.
         end: The position after the last.
         archive: The folder of a Parquet or Delta Lake archive to read first. Without a cluster, only it is read.
@@ -49,7 +51,7 @@ def read(
         ValueError: An argument is invalid.
     """
     records = read_records(spark, start, end, archive, cluster)
-    return select_messages(records, topic, schema, event_time, time_zone, max_ahead)
+    return select_messages(records, topic, schema, event_time, time_zone, max_ahead, inflate)
 
 
 def read_stream(
@@ -60,6 +62,7 @@ def read_stream(
     event_time: str | Column | None = None,
     time_zone: str | None = None,
     max_ahead: timedelta | None = MAX_AHEAD,
+    inflate: bool = False,
     start: PositionLike = LATEST,
     options: Mapping[str, str] | None = None,
     **cluster: Unpack[Cluster],
@@ -73,6 +76,7 @@ def read_stream(
         event_time: As for `read`.
         time_zone: As for `read`.
         max_ahead: As for `read`. If it is at most a watermark's delay, no device's clock makes other messages late.
+        inflate: As for `read`.
         start: Where a query without a checkpoint begins; by default at the time of this call.
         options: Overrides for Spark's Kafka source, such as `maxOffsetsPerTrigger` (500,000) or `failOnDataLoss`.
         cluster: See `Cluster`.
@@ -81,4 +85,4 @@ def read_stream(
         ValueError: An argument is invalid.
     """
     records = stream_log(spark, LogPosition.parse(start), options or {}, cluster)
-    return select_messages(records, topic, schema, event_time, time_zone, max_ahead)
+    return select_messages(records, topic, schema, event_time, time_zone, max_ahead, inflate)

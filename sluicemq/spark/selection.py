@@ -29,6 +29,7 @@ def select_messages(
     event_time: str | Column | None = None,
     time_zone: str | None = None,
     max_ahead: timedelta | None = MAX_AHEAD,
+    inflate: bool = False,
 ) -> DataFrame:
     """Kafka's columns → those of `read_messages`, the named levels, and those of `add_typed_columns`.
 
@@ -58,4 +59,4 @@ def select_messages(
         *(F.col(column).alias(own(column)) if column in taken else column for column in messages.columns),
         *(level.alias(name) for name, level in levels.items()),
     )
-    return add_typed_columns(messages, own, schema, event_time, time_zone, max_ahead)
+    return add_typed_columns(messages, own, schema, event_time, time_zone, max_ahead, inflate)

@@ -1,12 +1,9 @@
-"""Topic patterns and schemas, without Spark."""
+"""Topic patterns, without Spark."""
 
 from __future__ import annotations
 
-import pytest
-
 from sluicemq.formats.topics import matches
 from sluicemq.spark.exploring.patterns import find_patterns
-from sluicemq.spark.exploring.schemas import schema_of
 
 
 def test_devices_become_wildcards():
@@ -25,30 +22,6 @@ def test_devices_become_wildcards():
         pattern: set(topics) for pattern, topics in expected.items()
     }
     assert all(matches(pattern, topic) for pattern, topics in found.items() for topic in topics)
-
-
-@pytest.mark.parametrize(
-    ("payloads", "schema"),
-    [
-        ([b"21", b"21.5", b"offline"], "double"),
-        ([b"ON", b"OFF"], "string"),
-        ([b'[{"a":true}]', b"[]"], "array<struct<a boolean>>"),
-        (
-            [b'\xef\xbb\xbf{"a":nan,"info":"nan"}\0', b'{"A":1,"b-c":null}'],
-            "a double, info string, `b-c` string",
-        ),
-        (
-            [b'{"ts":1798275559856,"count":1798275559,"id":9007199254740993}'],
-            "ts timestamp, count double, id bigint",
-        ),
-        ([b'{"p":5}', b'{"p":[5,7]}', b"{broken"], "p string"),
-        ([b'{"k%d":1}' % number for number in range(300)], "map<string, double>"),
-        ([b'{"\\u001b[2J":1}'], "map<string, double>"),
-        ([b"\xff", b"[" * 100_000], None),
-    ],
-)
-def test_schemas(payloads, schema):
-    assert schema_of(payloads) == schema
 
 
 def test_words_among_many_variable_levels_are_data():

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 import random
+import zlib
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 import pytest
+from pyspark.sql import Row
 from pyspark.sql import functions as F  # noqa: N812
 
+from bench.devices import lorawan_uplink, opc_ua_message
+from sluicemq.spark.exploring.schemas import schema_of
+from sluicemq.spark.payloads.plain import plain_pattern
+from sluicemq.spark.payloads.texts import MAX_TEXT_BYTES
 from sluicemq.spark.selection import select_messages
 from tests.library.messages import CAME_AT, records
 
@@ -21,10 +28,24 @@ NO_OBJECT, UNKNOWN = [("", "not exactly one JSON object")], [("", "no field of t
 
 
 def read(spark, payloads, schema, *columns, **options):
-    """The given columns by payload."""
-    given = records(spark, *({"value": one if isinstance(one, bytes) else one.encode()} for one in payloads))
-    rows = select_messages(given, "#", schema, **options).selectExpr("offset", *columns).collect()
-    return dict(zip(payloads, (tuple(row[1:]) for row in sorted(rows)), strict=True))
+    """The given columns by payload. Each is also read with a zero byte, with which it is not plain."""
+    values = [one if isinstance(one, bytes) else one.encode() for one in payloads]
+    given = records(spark, *({"value": one and one + end} for one in values for end in (b"", b"\0")))
+    rows = select_messages(given.coalesce(1), "#", schema, **options).selectExpr("offset", *columns).collect()
+    found = [tuple(row[1:]) for row in sorted(rows)]
+    for payload, plain, rewritten in zip(payloads, found[::2], found[1::2], strict=True):
+        assert plain == rewritten, payload
+    return dict(zip(payloads, found[::2], strict=True))
+
+
+def as_json(value):
+    """A row or parsed JSON, with times as ISO text and without null fields."""
+    if isinstance(value, Row | dict):
+        fields = value if isinstance(value, dict) else value.asDict()
+        return {name: as_json(one) for name, one in fields.items() if one is not None}
+    if isinstance(value, datetime):
+        return value.astimezone(UTC).isoformat()
+    return list(map(as_json, value)) if isinstance(value, list) else value
 
 
 def test_an_object_is_read_whole_or_flagged(spark):
@@ -57,6 +78,7 @@ def test_an_object_is_read_whole_or_flagged(spark):
     expected |= dict.fromkeys(['{"state":"online"}', "{}"], (None, True, UNKNOWN))
     expected[b""] = (None, True, [("", "empty")])
     expected[b'{"celsius":1,"x":"\xff"}'] = (None, True, [("", "not UTF-8")])
+    expected[gzip.compress(b"{}")] = (None, True, [("", "compressed: read it with inflate=True")])
     assert read(spark, expected, "celsius double", "data", "malformed", "errors") == expected
 
 
@@ -69,10 +91,16 @@ def test_a_bad_field_spares_the_others_at_any_depth(spark):
             ["ENERGY.Power", "ENERGY.Volts[1]"],
         ),
         '{"id":1.5,"ENERGY":3,"parts":[{"ON":"off"},{"x":1},7],"by":{"a":200,"b":5.0}}': (
-            (None, None, [(False,), None, None], {"a": None, "b": 5}),
-            ["id", "ENERGY", "parts[1]", "parts[2]", "by.a"],
+            (None, None, [(False,), (None,), None], {"a": None, "b": 5}),
+            ["id", "ENERGY", "parts[2]", "by.a"],
         ),
         '{"ENERGY":{"Power":nan,"Volts":[]},"by":{}}': ((None, (None, []), None, {}), ["ENERGY.Power"]),
+        '{"id":2,"ENERGY":{},"parts":[{"x":1}]}': ((2, (None, None), [(None,)], None), []),
+        '{"ENERGY":{"Power":"x"},"by":{"a":"x"}}': (
+            (None, None, None, {"a": None}),
+            ["ENERGY.Power", "by.a"],
+        ),
+        '{"ENERGY":{"Power":"x"}}': (None, ["ENERGY.Power"]),
     }
     assert read(spark, expected, schema, "data", "errors.field") == expected
     deep = {'[{"a":[{"B":[{"c":[1,"x"]}]}]}]': ([([([([1, None],)],)],)], ["[0].a[0].b[0].c[1]"])}
@@ -92,20 +120,40 @@ def test_a_bad_field_spares_the_others_at_any_depth(spark):
             {'[{"c":1},{"C":"2"}]': [(1,), (2,)], "[]": [], '{"c":1}': None, "[]]": None},
         ),
         ("map<string,array<float>>", {'{"a":[0.5]}': {"a": [0.5]}, "[]": None}),
-        (
-            "d decimal(30,20), s string",
-            {'{"d":0.12345678901234567891,"s":{"a":[1]}}': (Decimal("0.12345678901234567891"), '{"a":[1]}')},
-        ),
-        (
-            "day date, raw binary",
-            {'{"day":"2026-01-02","raw":"AP8="}': (date(2026, 1, 2), b"\0\xff"), '{"day":"2026"}': None},
-        ),
-        ("a int, A int, `it's $x.y` int, end int", {'{"A":1,"it\'s $x.y":2,"end":3}': (None, 1, 2, 3)}),
     ],
 )
 def test_other_schemas(spark, schema, expected):
     found = read(spark, expected, schema, "data", "size(errors) > 0")
     assert found == {payload: (value, value is None) for payload, value in expected.items()}
+
+
+def test_other_types_and_names_of_fields(spark):
+    schema = "d decimal(30,20), s string, day date, raw binary, a int, A int, `it's $x.y` int, end int"
+    expected = {
+        '{"d":0.12345678901234567891,"s":{"a":[1]}}': {
+            "d": Decimal("0.12345678901234567891"),
+            "s": '{"a":[1]}',
+        },
+        '{"day":"2026-01-02","raw":"AP8="}': {"day": date(2026, 1, 2), "raw": b"\0\xff"},
+        '{"day":"2026"}': None,
+        '{"A":1,"it\'s $x.y":2,"end":3}': {"A": 1, "it's $x.y": 2, "end": 3},
+        "{'s':'is nan'}": {"s": "is nan"},
+    }
+    for payload, (data, is_flagged) in read(spark, expected, schema, "data", "size(errors) > 0").items():
+        assert (as_json(data), is_flagged) == (expected[payload], data is None)
+
+
+def test_compressed_payloads_are_inflated_up_to_the_limit(spark):
+    largest = b"21.5".ljust(MAX_TEXT_BYTES)
+    expected = dict.fromkeys([b"21.5", gzip.compress(largest), zlib.compress(b"21.5")], (21.5, []))
+    expected |= {
+        gzip.compress(largest + b" "): (None, ["more than 1,048,576 bytes when inflated"]),
+        gzip.compress(b"21.5")[:-5]: (None, ["damaged compressed data"]),
+        gzip.compress(b"\xff"): (None, ["not UTF-8"]),
+        gzip.compress(b""): (None, ["empty"]),
+        b"x^2": (None, ["not a number of type double"]),
+    }
+    assert read(spark, expected, "double", "data", "errors.reason", inflate=True) == expected
 
 
 def test_variants(spark):
@@ -181,17 +229,109 @@ def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
             at = chance.randrange(len(text) + 1)
             text = text[:at] + chance.choice(["", *'{}[],:"e.-1 \n']) + text[at + chance.randint(0, 3) :]
         payloads.add(text)
-    found = read(spark, payloads, "a double, n struct<b array<int>>, c int", "data", "size(errors) > 0")
+    # Each type meets the values at the edges of the others. `read` compares both ways of reading them.
+    kinds = [
+        "tinyint",
+        "smallint",
+        "bigint",
+        "float",
+        "double",
+        "decimal(4,2)",
+        "boolean",
+        "string",
+        "binary",
+    ]
+    kinds += ["date", "timestamp", "timestamp_ntz"]
+    edges = [
+        127,
+        128,
+        -128,
+        40_000,
+        2**63,
+        0.1,
+        99.994,
+        99.995,
+        1e39,
+        10**39,
+        10**400,
+        9 * 10**10,
+        AT,
+        f"{AT}000",
+    ]
+    edges += [True, "", "A", "AP==", "AP=8", "-INF", "2028-02-29", "2100-02-29", "2026-04-31"]
+    edges += [
+        f"2026-01-31T{time}" for time in ("24:00:00", "23:59:60", "23:59:59.123456789+0530", "01:00:00+19:00")
+    ]
+    payloads |= {json.dumps({f"k{number}": edge}) for number in range(len(kinds)) for edge in edges}
+    others = ", ".join(f"k{number} {kind}" for number, kind in enumerate(kinds))
+    found = read(
+        spark, payloads, f"a double, n struct<b array<int>>, c int, {others}", "data", "size(errors) > 0"
+    )
     accepted = {payload: data for payload, (data, is_flagged) in found.items() if not is_flagged}
     assert 100 < len(accepted) < 2_000
     for payload, data in accepted.items():
         parsed = json.loads(payload)
-        nested = parsed.get("n") and (parsed["n"]["b"],)
-        assert data == (parsed.get("a"), nested, parsed.get("c")), payload
+        nested = (parsed["n"].get("b"),) if "n" in parsed else None
+        assert data[:3] == (parsed.get("a"), nested, parsed.get("c")), payload
 
 
-def test_a_wide_schema_with_conditions_on_its_fields(spark):
-    names = [f"f{number}" for number in range(120)]
-    given = records(spark, {"value": json.dumps(dict.fromkeys(names, 1)).encode()}, {"value": b'{"F7":2}'})
-    typed = select_messages(given, "#", ", ".join(f"{name} double" for name in names))
-    assert typed.where("data.f7 > 1 AND NOT malformed").select("offset").collect() == [(1,)]
+def test_wide_and_nested_messages_are_plain_and_read_whole(spark):
+    payloads = [make(number, CAME_AT)[1] for make in (lorawan_uplink, opc_ua_message) for number in range(6)]
+    given = records(spark, *({"value": one} for one in [*payloads, b'{"FCNT":2}', b'{"fCnt":-1}']))
+    typed = select_messages(given.coalesce(1), "#", schema_of(payloads, AT))
+    rows = typed.where("size(errors) = 0 AND NOT malformed AND (data.fCnt >= 0 OR data.fCnt IS NULL)")
+    is_plain = F.col("payload").cast("string").rlike(plain_pattern(typed.schema["data"].dataType))
+    found = [(as_json(data), plain) for data, plain in rows.select("data", is_plain).collect()]
+    assert found == [*((json.loads(one), True) for one in payloads), ({"fCnt": 2}, False)]
+
+
+SCALARS = [
+    [0, -7, 21.5, 1e-7, 1e300],
+    [2_500_000_000],
+    [1, 2**53 + 1, -(2**63)],
+    [0.5, 2**53 + 1, 2**64 + 1],
+    [True, False],
+    ["", " a ", "007", "nan", "null", '["\\\n\té😀]', "{}"],
+    [CAME_AT.isoformat()],
+    [CAME_AT.isoformat(), "0000-00-00T00:00:00", "2026-02-30T00:00:00Z", "2026-01-01T00:00:00+25:00"],
+]
+NAMES = ["t", "T", "timestamp", "a.b", "", "`", '"', "\\", "é", "(", "select", "1", "${x}", "\n"]
+
+
+def device(chance, depth):
+    """A function that makes values of one random shape, with gaps."""
+    shape = chance.choice(["scalar", "object", "object", "array", "mixed"]) if depth else "scalar"
+    scalars = chance.choice(SCALARS)
+    parts = {name: device(chance, depth - 1) for name in chance.sample(NAMES, 4) if depth}
+
+    def make(is_whole=False):
+        if shape == "object":
+            return {name: part(is_whole) for name, part in parts.items() if is_whole or chance.random() < 0.6}
+        if shape == "array":
+            return [next(iter(parts.values()))(is_whole) for _ in range(chance.randint(is_whole, 2))]
+        return chance.choice([*scalars, None, *([[1], {"x": "y"}, 3] if shape == "mixed" else [])])
+
+    return make
+
+
+def is_kept(sent, found):
+    if isinstance(found, str) and not isinstance(sent, str):
+        return as_json(json.loads(found)) == sent
+    if isinstance(sent, dict):
+        return sent.keys() == found.keys() and all(is_kept(sent[name], found[name]) for name in sent)
+    if isinstance(sent, list):
+        return len(sent) == len(found) and all(map(is_kept, sent, found))
+    return sent == found
+
+
+def test_an_inferred_schema_reads_its_sample_without_an_error_or_a_loss(spark):
+    chance = random.Random(44)
+    devices = {f"d{number}": device(chance, 3) for number in range(40)}
+    payloads = [
+        json.dumps({name: make(is_whole=number == 0)}, ensure_ascii=number == 1).encode()
+        for name, make in devices.items()
+        for number in range(6)
+    ]
+    for payload, (data, errors) in read(spark, payloads, schema_of(payloads, AT), "data", "errors").items():
+        assert errors == [], payload
+        assert is_kept(as_json(json.loads(payload)), as_json(data)), payload

@@ -6,24 +6,33 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from datetime import timedelta
+from contextlib import suppress
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Unpack
 
 from pyspark.sql import SparkSession, Window
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from sluicemq.formats.compression import inflate
 from sluicemq.formats.positions import EARLIEST, LATEST, PositionLike
 from sluicemq.spark.cluster import Cluster
-from sluicemq.spark.payloads.containers import NOT_FINITE, PADDING
-from sluicemq.spark.payloads.scalars import DATE_PATTERN
+from sluicemq.spark.payloads.conversion import NOT_FINITE, PADDING
 from sluicemq.spark.reading import read
 
 _STARTS: tuple[PositionLike, ...] = (timedelta(hours=1), timedelta(days=1), EARLIEST)
 _LARGEST_PAYLOAD = 256 << 10
 """Larger payloads are not sampled, to spare the driver's memory."""
-_MOST_FIELDS = 200
-"""The keys of an object with more are data, so it becomes a map."""
+_MOST_FIELDS, _MOST_ALIKE, _MOST_ALIKE_STRUCTS = 1_000, 200, 20
+"""The keys of an object with more fields, or more that all have one type, are data. It becomes a map."""
+_ADDRESS = re.compile(r"(?i)(?=.*[0-9])(0x|eui-)?([0-9a-f][:-]?){12,}")
+"""A MAC address, an EUI or a UUID. Such keys are data too."""
+_OLDEST, _NEWEST = timedelta(days=-3_653).total_seconds(), timedelta(days=31).total_seconds()
+"""How far a Unix time is from the arrival of the messages. Any other number is more likely a counter."""
+_ISO_TIME = re.compile(
+    r"(\d{4})-(\d\d?)-(\d\d?)[T ](\d\d):(\d\d)(?::(\d\d)(?:\.\d+)?)?(?:Z|[+-](?:0\d|1[0-4])(?::?[0-5]\d)?)?",
+    re.ASCII,
+)
 _DEEPEST = 8
 """Values that are nested more deeply stay JSON text."""
 _TIME_NAME = re.compile(r"(?i:(^|_)(ts|time|timestamp|unixtime|date|at|seen))$|[a-z](Time|Timestamp|At)$")
@@ -58,24 +67,27 @@ def infer_schema(
     for first in [start] if start is not None else _STARTS if end == LATEST else [EARLIEST]:
         messages = read(spark, topic, start=first, end=end, archive=archive, **cluster)
         usable = messages.where(F.octet_length("payload").between(1, _LARGEST_PAYLOAD))
-        ranked = usable.select("payload", rank.alias("rank")).where(F.col("rank") <= samples)
-        if schema := schema_of(bytes(row.payload) for row in ranked.orderBy("rank").take(samples)):
+        ranked = usable.select("payload", F.unix_seconds("timestamp").alias("at"), rank.alias("rank"))
+        rows = ranked.where(F.col("rank") <= samples).orderBy("rank").take(samples)
+        if rows and (schema := schema_of((bytes(row.payload) for row in rows), max(row.at for row in rows))):
             return schema
     raise ValueError(f"{topic!r} has no JSON or text payloads in that range: `profile` shows what there is")
 
 
-def schema_of(payloads: Iterable[bytes]) -> str | None:
-    """The schema that fits most of these payloads; None if none is text."""
+def schema_of(payloads: Iterable[bytes], came_at: float) -> str | None:
+    """The schema that fits most of these payloads, the last of which came at that Unix time; None if none is text."""
     values = [value for value in map(_parse, payloads) if value is not None]
     if not values:
         return None
     # Devices mix state messages such as `offline` into their readings. `read` flags those.
     shape = Counter(map(_shape, values)).most_common(1)[0][0]
-    kind = _type_of([value for value in values if _shape(value) == shape], "", 0)
+    kind = _type_of([value for value in values if _shape(value) == shape], "", 0, came_at)
     return kind.removeprefix("struct<")[:-1] if kind.startswith("struct<") else kind
 
 
 def _parse(payload: bytes) -> Any:
+    with suppress(ValueError):
+        payload = inflate(payload, _LARGEST_PAYLOAD)
     try:
         text = payload.decode().strip(PADDING)
     except UnicodeDecodeError:
@@ -90,41 +102,62 @@ def _shape(value: Any) -> type:
     return float if type(value) is int else type(value)
 
 
-def _type_of(values: list[Any], name: str, depth: int) -> str:
+def _type_of(values: list[Any], name: str, depth: int, came_at: float) -> str:
     values = [one for one in values if one is not None]
     shapes = set(map(_shape, values))
     if shapes == {dict} and depth < _DEEPEST:
-        return _object_type(values, depth)
+        return _object_type(values, depth, came_at)
     if shapes == {list} and depth < _DEEPEST:
-        return f"array<{_type_of([item for one in values for item in one], name, depth + 1)}>"
+        return f"array<{_type_of([item for one in values for item in one], name, depth + 1, came_at)}>"
     if shapes == {bool}:
         return "boolean"
-    if values and all(_is_time(one, name) for one in values):
+    if values and all(_is_time(one, name, came_at) for one in values):
         return "timestamp"
-    if shapes == {float}:
-        # A sample of whole numbers does not promise whole readings, so only those that a double would round are not.
-        is_long = all(type(one) is int and abs(one) < 2**63 for one in values)
-        return "bigint" if is_long and any(abs(one) > 2**53 for one in values) else "double"
-    return "string"
+    return _number_type(values) if shapes == {float} else "string"
 
 
-def _object_type(objects: list[dict[str, Any]], depth: int) -> str:
-    names: dict[str, str] = {}
+def _number_type(numbers: list[float]) -> str:
+    """A sample of whole numbers does not promise whole readings, so it is `double` unless that would round one."""
+    if not any(type(one) is int and abs(one) > 2**53 for one in numbers):
+        return "double"
+    return "bigint" if all(type(one) is int and -(2**63) <= one < 2**63 for one in numbers) else "string"
+
+
+def _object_type(objects: list[dict[str, Any]], depth: int, came_at: float) -> str:
+    fields = _fields(objects)
+    if (
+        len(fields) <= _MOST_FIELDS
+        and all(map(str.isprintable, fields))
+        and not all(map(_ADDRESS.fullmatch, fields))
+    ):
+        kinds = {name: _type_of(values, name, depth + 1, came_at) for name, values in fields.items()}
+        kind, *others = set(kinds.values())
+        if others or len(kinds) <= (_MOST_ALIKE_STRUCTS if kind.startswith("struct<") else _MOST_ALIKE):
+            return f"struct<{', '.join(f'{_quoted(name)} {kind}' for name, kind in kinds.items())}>"
+    else:
+        kind = _type_of([value for one in fields.values() for value in one], "", depth + 1, came_at)
+    return f"map<string, {kind}>"
+
+
+def _fields(objects: list[dict[str, Any]]) -> dict[str, list[Any]]:
+    """The values by name. Names that differ only in letter case are one field, unless an object has two of them."""
+    distinct = {name for one in objects for name, count in Counter(map(str.lower, one)).items() if count > 1}
+    spellings: dict[str, str] = {}
     fields: dict[str, list[Any]] = {}
     for one in objects:
         for name, value in one.items():
-            fields.setdefault(names.setdefault(name.lower(), name), []).append(value)
-    if not 0 < len(fields) <= _MOST_FIELDS or not all(name.isprintable() for name in fields):
-        return f"map<string, {_type_of([value for one in fields.values() for value in one], '', depth + 1)}>"
-    typed = (f"{_quoted(name)} {_type_of(values, name, depth + 1)}" for name, values in fields.items())
-    return f"struct<{', '.join(typed)}>"
+            spelling = name if name.lower() in distinct else spellings.setdefault(name.lower(), name)
+            fields.setdefault(spelling, []).append(value)
+    return fields
 
 
-def _is_time(value: Any, name: str) -> bool:
-    if isinstance(value, str):
-        return bool(re.fullmatch(rf"{DATE_PATTERN}[T ]\d\d:\d\d[\d:.]*(Z|[+-][\d:]+)?", value))
+def _is_time(value: Any, name: str, came_at: float) -> bool:
+    if isinstance(value, str) and (found := _ISO_TIME.fullmatch(value)):
+        with suppress(ValueError):  # a device without a clock may send 0000-00-00
+            return bool(datetime.fromisoformat("{}-{:0>2}-{:0>2}T{}:{}:{}Z".format(*found.groups("00"))))
     is_recent = _shape(value) is float and any(
-        1e9 * 1_000**unit <= value < 4e9 * 1_000**unit for unit in range(4)
+        max(came_at + _OLDEST, 1e9) * 1_000**unit <= value < (came_at + _NEWEST) * 1_000**unit
+        for unit in range(4)
     )
     return is_recent and bool(_TIME_NAME.search(name))
 

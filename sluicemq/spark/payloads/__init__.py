@@ -1,10 +1,16 @@
 """Converts payloads to typed columns with native expressions, and says what it rejects (docs/payloads.md).
 
-Spark's JSON parser only splits a container into the texts of its parts. Each part is then converted by itself, so one
-bad field spares the others. The expressions are generated as SQL, because Spark 3.5 has `try_cast` only there.
+A payload is *plain* if Spark's JSON parser reads it by our rules. Most are, and are parsed once. Any other is first
+rewritten as JSON that the parser reads correctly, which also finds its errors. Both steps get the schema as a
+constant, so the plan has no checks for each field. The expressions are generated as SQL, because Spark 3.5 has
+`try_cast` only there.
 
-sql          literals, and named intermediate results
+sql          literals, named values, and Spark's JSON parser
+kinds        walks and maps the types of a schema
 scalars      numbers, times and other single values
-containers   objects, arrays and maps, and the whole payload
+plain        the regular expression that recognizes plain payloads
+rewriting    takes other payloads apart, and checks each value
+conversion   a payload's text → its value and its errors
+texts        a payload's bytes → its text
 columns      the columns that `read` adds
 """

@@ -11,9 +11,16 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
-from sluicemq.columns.validity import is_utf8
-from sluicemq.spark.payloads.containers import NO_ERRORS, WHOLE, Converted, Converter, error
-from sluicemq.spark.payloads.sql import Scope, literal
+from sluicemq.spark.payloads.conversion import convert_payload, result_type
+from sluicemq.spark.payloads.kinds import depth, map_scalars
+from sluicemq.spark.payloads.scalars import convert_scalar, rejection
+from sluicemq.spark.payloads.sql import NO_ERRORS, error, let, literal, null, struct, typed_let
+from sluicemq.spark.payloads.texts import payload_text
+
+_TEXT, _REASON, _DATA_ERRORS, _GIVEN_TIME, _TIME, _TIME_ERRORS = (
+    f"_sluicemq_{number}" for number in range(6)
+)
+_MOST_PASSES, _PASSES, _PASSES_PER_LEVEL = "spark.sql.analyzer.maxIterations", 200, 20
 
 
 def add_typed_columns(
@@ -23,6 +30,7 @@ def add_typed_columns(
     event_time: str | Column | None,
     zone: str | None,
     max_ahead: timedelta | None,
+    inflate: bool,
 ) -> DataFrame:
     """Add `data` and `malformed` with a schema, `event_time` always, and `errors` with a schema or an event time.
 
@@ -33,63 +41,74 @@ def add_typed_columns(
         event_time: An expression on all of these columns but `errors`.
         zone: The zone of times that name none; None for the session's.
         max_ahead: How far an event time may be ahead of Kafka's timestamp.
+        inflate: Whether to inflate compressed payloads for the schema.
 
     Raises:
-        ValueError: The schema or the zone is invalid.
+        ValueError: The schema or the zone is invalid, or `inflate` lacks a schema.
     """
+    if inflate and schema is None:
+        raise ValueError("inflate=True only affects the column `data`: pass a schema, such as 'string'")
     published_at = F.coalesce(own("published_at"), own("timestamp"))
     if schema is None and event_time is None:
         return messages.withColumn(own("event_time"), published_at)
     _check_zone(messages, zone)
-    converter, rows = Converter(Scope(), zone), messages
-    added: dict[str, Column] = {}
-    errors = []
+    rows, time, errors = messages, published_at, []
     if schema is not None:
-        rows, data = _convert_payload(rows, converter, F.col(own("payload")), _parse_schema(rows, schema))
-        rows = rows.withColumns(
-            {own("data"): F.expr(data.value), own("malformed"): F.expr(data.value).isNull()}
-        )
-        added = {name: F.col(own(name)) for name in ("data", "malformed")}
-        errors.append(data.errors)
-    added["event_time"] = published_at
+        text, reason = payload_text(F.col(own("payload")), inflate)
+        rows = rows.select("*", text.alias(_TEXT), reason.alias(_REASON))
+        rows = _add_data(rows, own, _parse_schema(rows, schema), zone)
+        errors.append(_DATA_ERRORS)
     if event_time is not None:
-        given = F.expr(event_time) if isinstance(event_time, str) else event_time
-        rows, time = _convert_event_time(rows, converter, given, own("timestamp"), max_ahead)
-        added["event_time"] = F.expr(time.value)
-        errors.append(time.errors)
-    added["errors"] = F.concat(*map(F.expr, errors))
-    # Spark does not push a condition through a generator. It would copy all these expressions into it, for each use.
-    together = F.struct(*(column.alias(own(name)) for name, column in added.items()))
-    return rows.select(*messages.columns, F.inline(F.array(together)))
+        rows = rows.withColumn(_GIVEN_TIME, F.expr(event_time) if isinstance(event_time, str) else event_time)
+        rows, time = _add_time(rows, own("timestamp"), zone, max_ahead), F.col(_TIME)
+        errors.append(_TIME_ERRORS)
+    data = [] if schema is None else [own("data"), own("malformed")]
+    return rows.select(
+        *messages.columns, *data, time.alias(own("event_time")), F.concat(*errors).alias(own("errors"))
+    )
 
 
-def _convert_payload(
-    rows: DataFrame, converter: Converter, payload: Column, kind: T.DataType
-) -> tuple[DataFrame, Converted]:
-    scope = converter.scope
-    text, size = scope.variable(), scope.variable()
-    cast = payload.cast("string")
-    rows = rows.withColumns({text: F.when((cast != "") & is_utf8(cast), cast), size: F.octet_length(payload)})
-    value, errors = converter.payload(text, kind)
-    unreadable = error(WHOLE, f"IF({size} = 0, 'empty', 'not UTF-8')")
-    return scope.add_columns(rows), Converted(value, f"IF({text} IS NULL, {unreadable}, {errors})")
+def _add_data(rows: DataFrame, own: Callable[[str], str], kind: T.DataType, zone: str | None) -> DataFrame:
+    """Add `data`, `malformed` and `_DATA_ERRORS`, from `_TEXT` and `_REASON`."""
+    kind = map_scalars(
+        kind,
+        lambda one: T.StringType() if isinstance(one, T.StringType | T.CharType | T.VarcharType) else one,
+    )
+    # Spark's analyzer takes several passes for each nested lambda.
+    needed, conf = _PASSES + _PASSES_PER_LEVEL * depth(kind), rows.sparkSession.conf
+    if needed > int(conf.get(_MOST_PASSES) or 0):
+        conf.set(_MOST_PASSES, str(needed))
+    errors = f"IF({_TEXT} IS NULL, {error('', _REASON)}, converted.errors)"
+    columns = {
+        own("data"): "converted.data",
+        own("malformed"): "converted.data IS NULL",
+        _DATA_ERRORS: errors,
+    }
+    converted = convert_payload(_TEXT, kind, zone)
+    return _add_fields(rows, typed_let("converted", result_type(kind), converted, struct(**columns)))
 
 
-def _convert_event_time(
-    rows: DataFrame, converter: Converter, given: Column, received_at: str, max_ahead: timedelta | None
-) -> tuple[DataFrame, Converted]:
-    scope, path = converter.scope, literal("event_time")
-    name = scope.variable()
-    rows = rows.withColumn(name, given)
-    value, errors = name, NO_ERRORS
-    if not isinstance(rows.select(name).schema[0].dataType, T.TimestampType):
-        value, errors = converter.value(f"CAST({name} AS string)", T.TimestampType(), path)
+def _add_time(rows: DataFrame, received_at: str, zone: str | None, max_ahead: timedelta | None) -> DataFrame:
+    """Add `_TIME` and `_TIME_ERRORS`, from `_GIVEN_TIME`."""
+    kind, time = T.TimestampType(), _GIVEN_TIME
+    if rows.schema[_GIVEN_TIME].dataType != kind:
+        time = let("given", f"CAST({time} AS string)", convert_scalar("given", kind, zone))
+    reasons = {f"moment IS NULL AND {_GIVEN_TIME} IS NOT NULL": rejection(kind)}
     if max_ahead is not None:
         micros = max_ahead // timedelta(microseconds=1)
-        is_ahead = f"unix_micros({value}) > unix_micros(`{received_at}`) + {micros}"
-        reason = literal(f"more than {max_ahead.total_seconds():g} s ahead of the time of arrival")
-        value, errors = f"IF({is_ahead}, NULL, {value})", f"IF({is_ahead}, {error(path, reason)}, {errors})"
-    return scope.add_columns(rows), Converted(value, errors)
+        is_ahead = f"unix_micros(moment) > unix_micros(`{received_at}`) + {micros}"
+        reasons[is_ahead] = f"more than {max_ahead.total_seconds():g} s ahead of the time of arrival"
+    rejected = " ".join(
+        f"WHEN {condition} THEN {struct(**{_TIME: 'NULL', _TIME_ERRORS: error('event_time', literal(reason))})}"
+        for condition, reason in reasons.items()
+    )
+    accepted = struct(**{_TIME: "moment", _TIME_ERRORS: NO_ERRORS})
+    return _add_fields(rows, let("moment", time, f"CASE {rejected} ELSE {accepted} END"))
+
+
+def _add_fields(rows: DataFrame, fields: str) -> DataFrame:
+    """Spark does not push a condition through a generator. It would copy the expression into it, for each use."""
+    return rows.selectExpr("*", f"inline(array({fields}))")
 
 
 def _parse_schema(rows: DataFrame, schema: str | T.DataType) -> T.DataType:
@@ -98,7 +117,8 @@ def _parse_schema(rows: DataFrame, schema: str | T.DataType) -> T.DataType:
         return schema
     ddl = schema if re.match(r"\s*\w+\s*($|[<(])", schema) else f"struct<{schema}\n>"
     try:
-        return rows.sparkSession.range(0).select(F.lit(None).cast(ddl)).schema[0].dataType
+        typed = F.expr(null(ddl)) if "${" in ddl else F.lit(None).cast(ddl)
+        return rows.sparkSession.range(0).select(typed).schema[0].dataType
     except PySparkException as failure:
         cause = str(failure).strip().partition("\n")[0]
         raise ValueError(f"the schema {schema!r} is invalid: {cause}") from None

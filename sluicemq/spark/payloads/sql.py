@@ -1,86 +1,58 @@
-"""Literals and named intermediate results for generated SQL."""
+"""The building blocks of the generated SQL."""
 
 from __future__ import annotations
 
-import itertools
 import re
-from collections.abc import Iterator, Mapping, Sequence
 
-from pyspark.sql import DataFrame
+from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
-_NAME = re.compile(r"\b_sluicemq_\d+\b")
-_MOST_PASSES, _PASSES_PER_STAGE = "spark.sql.analyzer.maxIterations", 10
+from sluicemq.spark.payloads.kinds import ddl
+
+ERRORS = T.ArrayType(T.StructType().add("field", T.StringType()).add("reason", T.StringType()))
+NO_ERRORS = f"CAST(array() AS {ERRORS.simpleString()})"
 
 
 def literal(text: str) -> str:
     """A string constant that means the same under any parser setting, and that variable substitution leaves alone."""
-    is_plain = re.fullmatch(r"[\w .,:+\[\]-]*", text, re.ASCII) and not _NAME.search(text)
-    return f"'{text}'" if is_plain else f"CAST(X'{text.encode().hex()}' AS STRING)"
+    is_safe = not re.search(r"['\\$]|\"\"", text) and text.isprintable()
+    return f"'{text}'" if is_safe else f"CAST(X'{text.encode().hex()}' AS STRING)"
 
 
-class Scope:
-    """Names for expressions that are used several times. Spark would otherwise evaluate each use."""
-
-    def __init__(self, numbers: Iterator[int] | None = None) -> None:
-        self._numbers = numbers or itertools.count()
-        self._stages: list[dict[str, str]] = []
-        """Expressions by name; each uses only the names of earlier stages."""
-        self._stage_of: dict[str, int] = {}
-
-    def variable(self) -> str:
-        """A new name."""
-        return f"_sluicemq_{next(self._numbers)}"
-
-    def bind(self, expression: str) -> str:
-        """Name an expression."""
-        if _NAME.fullmatch(expression):
-            return expression
-        stage = 1 + max((self._stage_of.get(name, -1) for name in _NAME.findall(expression)), default=-1)
-        if stage == len(self._stages):
-            self._stages.append({})
-        name = self.variable()
-        self._stages[stage][name], self._stage_of[name] = expression, stage
-        return name
-
-    def inner(self) -> Scope:
-        """The scope of a lambda's body."""
-        return Scope(self._numbers)
-
-    def add_columns(self, rows: DataFrame) -> DataFrame:
-        """Evaluate the expressions as columns, and forget them."""
-        # Spark Connect analyzes all stages at once, and takes several passes for each.
-        needed, conf = _PASSES_PER_STAGE * len(self._stages), rows.sparkSession.conf
-        if needed > int(conf.get(_MOST_PASSES) or 0):
-            conf.set(_MOST_PASSES, str(needed))
-        for stage in self._stages:
-            rows = rows.selectExpr("*", *(f"{expression} AS {name}" for name, expression in stage.items()))
-        self._stages, self._stage_of = [], {}
-        return rows
-
-    def for_each(
-        self, function: str, collection: str, parameters: Sequence[str], body: Scope, result: str
-    ) -> str:
-        """Name `function(collection, parameters -> result)`, where `result` uses the names of the scope `body`.
-
-        A lambda cannot name a value. So each stage is one more call, which passes a struct of the values that are
-        still needed to the next. Nesting the stages instead would soon exceed the limit of Spark's analyzer.
-        """
-        known, lambda_parameters = {name: name for name in parameters}, ", ".join(parameters)
-        for number, stage in enumerate(body._stages):
-            later = " ".join(
-                [result, *(one for stage in body._stages[number + 1 :] for one in stage.values())]
-            )
-            needed = set(_NAME.findall(later))
-            kept = {name: name for name in known if name in needed} | stage
-            fields = ", ".join(f"'{name[1:]}', {_qualify(one, known)}" for name, one in kept.items())
-            collection = self.bind(
-                f"{function}({collection}, ({lambda_parameters}) -> named_struct({fields}))"
-            )
-            state = self.variable()
-            known = {name: f"{state}.{name[1:]}" for name in kept}
-            lambda_parameters = f"{state}, _" if function == "transform" else f"_, {state}"
-        return self.bind(f"{function}({collection}, ({lambda_parameters}) -> {_qualify(result, known)})")
+def struct(**fields: str) -> str:
+    """A struct of these expressions."""
+    return "named_struct({})".format(", ".join(f"'{name}', {value}" for name, value in fields.items()))
 
 
-def _qualify(expression: str, known: Mapping[str, str]) -> str:
-    return _NAME.sub(lambda name: known.get(name[0], name[0]), expression)
+def error(field: str, reason: str) -> str:
+    """An array with one error. `reason` is an expression."""
+    return f"array({struct(field=literal(field), reason=reason)})"
+
+
+def null(container: str) -> str:
+    """A null of this type. In a cast, Spark would take a field's name such as `${x}` for a variable."""
+    return f"from_json(CAST(NULL AS string), {literal(container)})"
+
+
+def let(name: str, value: str, body: str) -> str:
+    """`body`, in which `name` stands for `value`. Spark would otherwise evaluate each use.
+
+    Only a lambda can name a value, and unlike `transform`, `aggregate` does not copy its result.
+    """
+    return f"aggregate(array(), {value}, (same, _) -> same, {name} -> {body})"
+
+
+def typed_let(name: str, kind: T.StructType, value: str, body: str) -> str:
+    """Like `let`, for a value of this type, whose fields get the type's names at any depth.
+
+    Spark's analyzer then resolves `value` and `body` in the same passes, instead of one after the other.
+    """
+    return f"aggregate(array(0), {null(ddl(kind))}, (unset, _) -> {value}, {name} -> {body})"
+
+
+def parse(text: str, kind: T.DataType) -> str:
+    """Null unless the text is exactly one JSON value of this type. Without the envelope, Spark ignores what follows."""
+    envelope = f"struct<v:array<{ddl(kind)}>,ended:boolean,bad:string>"
+    wrapped = f"""concat('{{"v":[', {text}, '],"ended":true}}')"""
+    parsed = f"from_json({wrapped}, {literal(envelope)}, map('columnNameOfCorruptRecord', 'bad'))"
+    is_whole = "parsed.bad IS NULL AND parsed.ended AND size(parsed.v) = 1"
+    return let("parsed", parsed, f"CASE WHEN {is_whole} THEN parsed.v[0] END")
