@@ -7,7 +7,7 @@ name: sluicemq-edge
 
 services:
   edge:
-    image: sluicemq-gateway:0.2.0
+    image: sluicemq-gateway:0.3.0
     build:
       context: ../..
       dockerfile: docs/deploy/images/gateway.Dockerfile

@@ -28,7 +28,7 @@ x-part: &part
 
 x-gateway: &gateway
   <<: *part
-  image: sluicemq-gateway:0.2.0
+  image: sluicemq-gateway:0.3.0
   depends_on: &after-topics
     topics:
       condition: service_completed_successfully
@@ -48,7 +48,7 @@ x-gateway-settings: &gateway-settings
 
 x-job: &job
   <<: *part
-  image: sluicemq-spark:0.2.0
+  image: sluicemq-spark:0.3.0
   # Spark's scratch space. Its native libraries are unpacked there and loaded, which the default forbids.
   tmpfs: ["/tmp:exec", "/home/spark:uid=185"]
   depends_on: *after-topics
@@ -89,7 +89,7 @@ services:
 
   topics:
     <<: *part
-    image: sluicemq-gateway:0.2.0
+    image: sluicemq-gateway:0.3.0
     # One service builds each image, because concurrent builds of one tag can fail.
     build:
       context: ../..
@@ -213,7 +213,7 @@ services:
 
   admin:
     <<: *part
-    image: sluicemq-admin:0.2.0
+    image: sluicemq-admin:0.3.0
     build:
       context: ../..
       dockerfile: docs/deploy/images/admin.Dockerfile
