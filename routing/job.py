@@ -122,7 +122,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     parser.add_argument(
         "--checkpoint",
         metavar="DIR",
-        help="a checkpoint of release 9f661f1; read only if Kafka has no position yet",
+        help="a checkpoint to migrate (docs/upgrading.md); read only if Kafka has no position yet",
     )
     parser.add_argument(
         "--router-id",

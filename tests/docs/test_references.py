@@ -1,4 +1,4 @@
-"""The files, headings, commands and tests that the documentation refers to exist."""
+"""The files, headings, commands and tests that the documentation refers to exist, and it describes one release."""
 
 from __future__ import annotations
 
@@ -9,9 +9,13 @@ import pytest
 from typer.main import get_command
 
 from admin.cli.main import app
+from admin.stack import wheel
 
 ROOT = Path(__file__).parents[2]
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("notebooks/*.md")])
+PAGES = sorted(
+    page for folder in (".", "docs/**", "notebooks", "bench") for page in ROOT.glob(f"{folder}/*.md")
+)
+HISTORY = (ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md")
 
 pytestmark = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 
@@ -19,6 +23,14 @@ pytestmark = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.re
 @pytest.fixture(scope="module")
 def commands():
     return get_command(app).commands
+
+
+@pytest.fixture(scope="module")
+def earlier_releases():
+    """The versions and abbreviated commits in the changelog's headings, except the current version."""
+    headings = " ".join(re.findall(r"^## .+", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.MULTILINE))
+    names = set(re.findall(r"\d+\.\d+\.\d+|\b[0-9a-f]{7}", headings))
+    return names - {wheel.settings()["metadata"]["version"]}
 
 
 def anchors(page):
@@ -38,6 +50,13 @@ def test_cited_commands_exist(page, commands):
         assert name in commands
         if subcommand and hasattr(commands[name], "commands"):
             assert subcommand in commands[name].commands
+
+
+def test_only_the_changelog_and_the_upgrade_page_name_earlier_releases(page, earlier_releases):
+    text = page.read_text("utf-8")
+    # Not within an address such as 192.0.2.0.
+    named = {name for name in earlier_releases if re.search(rf"(?<![\d.]){re.escape(name)}", text)}
+    assert bool(named) == (page in HISTORY), named
 
 
 def test_cited_tests_exist(page):
