@@ -27,7 +27,9 @@ def blocks() -> dict[str, str]:
 
 def _paragraphs(commands: Sequence[Command]) -> Iterator[str]:
     uses = Counter(option for command in commands for option in command.options if "--" in option.usage)
-    common = sorted(option for option, count in uses.items() if count >= _COMMON_FROM)
+    # Commands refer to a common option by its usage, so only its most frequent meaning can be common.
+    by_usage = {option.usage: option for option, _ in reversed(uses.most_common())}
+    common = sorted(option for option in by_usage.values() if uses[option] >= _COMMON_FROM)
     yield "Common options, where listed below:"
     yield table(_HEADER, common)
     for command in commands:
