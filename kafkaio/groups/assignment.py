@@ -141,7 +141,8 @@ class Assignment(Generic[State]):
 
     def update_membership(self) -> None:
         """Note the group's current generation, for the transactions of the batch in progress."""
-        self._membership = self._consumer.consumer_group_metadata()
+        if self._spec.transactional_id:  # the call holds the GIL while it waits for librdkafka's thread
+            self._membership = self._consumer.consumer_group_metadata()
 
     def pause(self) -> None:
         """Stop fetching until `resume`."""
