@@ -50,6 +50,8 @@ class Figure:
     """The same at each peer, in this run; None where the peer is not installed."""
     note: str = ""
     """How it was measured, if that is not obvious."""
+    rounds: Mapping[str, Sequence[float]] = field(default_factory=dict)
+    """By broker, the values of the alternating rounds of which this figure is the median."""
 
     @property
     def is_met(self) -> bool | None:
@@ -94,7 +96,15 @@ class Timeline:
     commits: Sequence[float]
 
 
-Plot = Bars | Percentiles | Timeline
+@dataclass(frozen=True)
+class Rounds:
+    """A plot of figures with one unit: a bar for each broker's median, and a dot for each of its rounds."""
+
+    title: str
+    figures: Sequence[Figure]
+
+
+Plot = Bars | Percentiles | Rounds | Timeline
 
 
 @dataclass

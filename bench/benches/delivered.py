@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from bench.brokers import MOSQUITTO, NATS, OURS, Broker, mosquitto, nats
 from bench.delivery_stack import GATEWAY_SETTINGS, TRICKLE, deliver
 from bench.environment import Environment
-from bench.figures import Bars, Figure, Result, at_least, at_most
+from bench.figures import Figure, Result, Rounds, at_least, at_most
 from bench.load.deliveries import DeliveriesLoad
 from bench.load.process import Measured
 from bench.stacks import extra_gateways
@@ -108,6 +108,7 @@ def _comparing(environment: Environment, result: Result) -> Iterator[_Comparison
     with mosquitto(environment.folder) as in_memory, nats(environment.folder) as on_disk:
         comparison = _Comparison(environment, result, {MOSQUITTO: in_memory, NATS: on_disk})
         yield comparison
+    result.plots.append(Rounds(result.title, [figure for figure in result.figures if figure.rounds]))
     result.figures.append(Figure("lost or duplicated", comparison.errors, "", at_most(0)))
 
 
@@ -138,10 +139,7 @@ class _Comparison:
         )
         goal = at_least(case.goal * medians[MOSQUITTO]) if case.goal and MOSQUITTO in medians else None
         peers = {peer: medians.get(peer) for peer in case.peers}
-        self._result.figures.append(Figure(case.name, medians[OURS], "msg/s", goal, peers, note))
-        self._result.plots.append(
-            Bars(case.name, "deliveries per second", medians, goal.limit if goal else None)
-        )
+        self._result.figures.append(Figure(case.name, medians[OURS], "msg/s", goal, peers, note, rates))
         return rounds
 
     def trickle(self, ours: Broker, case: _Trickle) -> dict[str, float]:

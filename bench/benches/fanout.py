@@ -24,9 +24,10 @@ def measure_fanout(environment: Environment) -> Result:
     found = measure_rounds(environment, environment.contenders(), load)
     rates = {name: throughput.rate for name, throughput in found.items()}
     lost = {name: float(sum(round["lost"] for round in t.rounds)) for name, t in found.items()}
+    rounds = {name: throughput.rates for name, throughput in found.items()}
     ours = found[OURS]
     result.figures = [
-        Figure("deliveries", ours.rate, "msg/s", at_least(_TARGET), environment.beside(rates)),
+        Figure("deliveries", ours.rate, "msg/s", at_least(_TARGET), environment.beside(rates), rounds=rounds),
         Figure(
             "CPU of the gateway", ours.cpu["gw1"], "µs/delivery", None, environment.beside(broker_cpu(found))
         ),

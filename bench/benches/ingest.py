@@ -28,9 +28,12 @@ def measure_ingest(environment: Environment) -> Result:
     finally:
         stack.resume("router")
     rates = {name: throughput.rate for name, throughput in found.items()}
+    rounds = {name: throughput.rates for name, throughput in found.items()}
     ours = found[OURS]
     result.figures = [
-        Figure("acknowledged", ours.rate, "msg/s", at_least(_TARGET), environment.beside(rates)),
+        Figure(
+            "acknowledged", ours.rate, "msg/s", at_least(_TARGET), environment.beside(rates), rounds=rounds
+        ),
         Figure("the same, router paused", rates[_PAUSED], "msg/s", None, environment.beside(rates)),
         Figure("CPU of the gateway", ours.cpu["gw1"], "µs/msg", None, environment.beside(broker_cpu(found))),
         Figure("CPU of Kafka", ours.cpu["kafka"], "µs/msg"),

@@ -11,7 +11,7 @@ from pathlib import Path
 from admin.stack.integrations import SECONDS_TO_START, STARTED, WORKER
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
-from bench.brokers import MOSQUITTO, Broker, mosquitto
+from bench.brokers import MOSQUITTO, OURS, Broker, mosquitto
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_least, at_most
 from bench.load.deliveries import DeliveriesLoad
@@ -104,16 +104,18 @@ def _in_turns(environment: Environment, loads: dict[str, DeliveriesLoad]) -> dic
 
 
 def _rate_figures(rounds: dict[str, list[Measured]]) -> Iterator[Figure]:
-    rates = {name: median([_rate(one) for one in runs]) for name, runs in rounds.items()}
+    by_round = {name: [_rate(one) for one in runs] for name, runs in rounds.items()}
+    rates = {name: median(found) for name, found in by_round.items()}
     direct, peer = rates[_APPLICATION], rates[MOSQUITTO]
     yield Figure(_APPLICATION, direct, "msg/s")
     for name, goal, peers in (
-        (_BRIDGE, min(0.5 * peer, 0.8 * direct), {MOSQUITTO: peer}),
-        (_WEBHOOK, 0.8 * direct, {}),
+        (_BRIDGE, min(0.5 * peer, 0.8 * direct), {_APPLICATION: direct, MOSQUITTO: peer}),
+        (_WEBHOOK, 0.8 * direct, {_APPLICATION: direct}),
     ):
         cpu = sum(one["cpu"][WORKER] for one in rounds[name]) / sum(one["messages"] for one in rounds[name])
-        note = f"{rates[name] / direct:.2f} of the APPLICATION; {cpu * 1e6:.0f} µs of the worker's CPU each"
-        yield Figure(name, rates[name], "msg/s", at_least(goal), peers, note)
+        note = f"{cpu * 1e6:.0f} µs of the worker's CPU each"
+        compared = {OURS: by_round[name]} | {other: by_round[other] for other in peers}
+        yield Figure(name, rates[name], "msg/s", at_least(goal), peers, note, compared)
 
 
 def _rate(measured: Measured) -> float:

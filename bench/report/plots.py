@@ -11,8 +11,8 @@ import matplotlib as mpl
 from matplotlib.figure import Figure as Canvas
 
 from bench.brokers import NATS, PEERS
-from bench.figures import Bars, Percentiles, Plot, Result, Timeline, number
-from bench.statistics import percentile
+from bench.figures import Bars, Percentiles, Plot, Result, Rounds, Timeline, number
+from bench.statistics import median, percentile
 
 _STYLE: dict[Any, Any] = {
     # A background of its own, so that a page in dark mode shows the axes too.
@@ -53,6 +53,8 @@ def _draw(plot: Plot, canvas: Canvas) -> None:
             _draw_bars(plot, canvas)
         case Percentiles():
             _draw_percentiles(plot, canvas)
+        case Rounds():
+            _draw_rounds(plot, canvas)
         case Timeline():
             _draw_timeline(plot, canvas)
 
@@ -72,6 +74,21 @@ def _draw_bars(plot: Bars, canvas: Canvas) -> None:
     axes.set_xlabel(plot.unit)
     axes.xaxis.set_major_formatter(lambda value, _: number(value))
     axes.set_title(plot.title)
+
+
+def _draw_rounds(plot: Rounds, canvas: Canvas) -> None:
+    heights = [len(figure.rounds) for figure in plot.figures]
+    panels = canvas.subplots(len(heights), sharex=True, squeeze=False, height_ratios=heights)[:, 0]
+    for axes, figure in zip(panels, plot.figures, strict=True):
+        for name, values in figure.rounds.items():
+            axes.barh(name, median(values), color=_THEIRS if name.startswith(_PEERS) else _OURS, height=0.7)
+            axes.plot(values, [name] * len(values), "o", ms=4, color="black", mec="white", mew=0.5)
+        axes.invert_yaxis()
+        axes.grid(visible=False, axis="y")
+        axes.set_title(figure.name)
+    panels[-1].set_xlabel(f"{plot.figures[0].unit}: each round, and their median")
+    panels[-1].xaxis.set_major_formatter(lambda value, _: number(value))
+    canvas.suptitle(plot.title)
 
 
 def _draw_percentiles(plot: Percentiles, canvas: Canvas) -> None:

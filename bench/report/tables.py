@@ -23,14 +23,18 @@ def value(figure: Figure) -> str:
 
 
 def peer_value(figure: Figure, peer: str) -> str:
-    """A peer's value and, in brackets, ours divided by it."""
+    """A peer's value and, in brackets, ours divided by it, with that ratio's range over the rounds."""
     if peer not in figure.peers:
         return ""
     theirs = figure.peers[peer]
     if theirs is None:
         return "not installed"
-    ratio = figure.ratio(peer)
-    return number(theirs) if ratio is None else f"{number(theirs)} ({number(ratio)}×)"
+    if (ratio := figure.ratio(peer)) is None:
+        return number(theirs)
+    pairs = zip(figure.rounds.get(OURS, ()), figure.rounds.get(peer, ()), strict=False)
+    ratios = [ours / other for ours, other in pairs if other]
+    spread = f", {number(min(ratios))} to {number(max(ratios))}" if len(ratios) > 1 else ""
+    return f"{number(theirs)} ({number(ratio)}×{spread})"
 
 
 def peers_of(figures: Sequence[Figure]) -> list[str]:

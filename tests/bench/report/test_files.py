@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bench.figures import Bars, Figure, Percentiles, Result, Timeline, at_most
+from bench.figures import Bars, Figure, Percentiles, Result, Rounds, Timeline, at_most
 from bench.report.files import write_files
 from bench.statistics import Sample
 
@@ -26,6 +26,9 @@ def test_json_markdown_and_plots_are_written(tmp_path: Path) -> None:
             Bars("Rate", "msg/s", {"SluiceMQ": 5.0, "mosquitto": 8.0}, target=4.0),
             Percentiles("Latency", {"SluiceMQ": latencies, "short": latencies[:3]}, {50.0: 0.006}),
             Timeline("Over time", SAMPLES, [105.0, 500.0]),
+            Rounds(
+                "Rates", [Figure("clean", 5.0, "msg/s", rounds={"SluiceMQ": [4, 6], "mosquitto": [8, 9]})]
+            ),
         ],
         {"raw": [1, 2]},
     )
@@ -35,7 +38,7 @@ def test_json_markdown_and_plots_are_written(tmp_path: Path) -> None:
     assert found["figures"][0]["is_met"] is True
     assert found["details"] == {"raw": [1, 2]}
     assert "| p50 | 2.50 ms | ≤ 6.00 | met | 0.50 (5.00×) | not installed |" in page.read_text()
-    assert [plot.name for plot in plots] == ["latency-1.png", "latency-2.png", "latency-3.png"]
+    assert [plot.name for plot in plots] == [f"latency-{number}.png" for number in range(1, 5)]
     assert all(plot.read_bytes().startswith(b"\x89PNG") for plot in plots)
 
 

@@ -28,6 +28,12 @@ def test_values_and_ratios() -> None:
     assert peers_of([FAST, SLOW, PLAIN]) == ["mosquitto", "amqtt", "other"]
 
 
+def test_a_ratio_s_range_compares_each_round_with_the_peer_s_same_round():
+    rounds = {"SluiceMQ": [100, 200, 300], "mosquitto": [500, 200, 400]}
+    figure = Figure("rate", 200, "msg/s", peers={"mosquitto": 400}, rounds=rounds)
+    assert peer_value(figure, "mosquitto") == "400 (0.50×, 0.20 to 1.00)"
+
+
 def test_markdown_has_one_row_per_figure() -> None:
     page = markdown([Result("ingest", "Ingest", [FAST, PLAIN])], "2 cores")
     assert "| rate | 50,000 msg/s | ≥ 40,000 | met | 200,000 (0.25×) | not installed |  |" in page
