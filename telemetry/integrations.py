@@ -44,13 +44,17 @@ class IntegrationStats:
     errors: int = 0
     last_error: str | None = None
     last_error_at_ms: int | None = None
+    has_stopped: bool = False
+    """Any thread may set it. It overrides what a thread that was left behind still reports."""
     _failing: dict[str, FailingCheck] = field(default_factory=dict)
     _started_at_ms: int = field(default_factory=epoch_ms)
 
     @property
     def state(self) -> str:
         """One of `STATES`."""
-        return RETRYING if self._failing and self.role != STOPPED else self.role
+        if self.has_stopped:
+            return STOPPED
+        return RETRYING if self._failing else self.role
 
     def note(self, error: str) -> str:
         """Record an error, which must contain no secret, and return it as shown. A repeat is not logged."""
@@ -94,7 +98,7 @@ class IntegrationStats:
             dropped=self.dropped,
             last_error=self.last_error,
             last_error_at_ms=self.last_error_at_ms,
-            failing=() if self.role == STOPPED else tuple(self._failing.values()),
+            failing=() if self.has_stopped else tuple(self._failing.values()),
         )
 
 

@@ -31,7 +31,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX
-from telemetry.integrations import STANDBY, STARTING, STOPPED, IntegrationStats
+from telemetry.integrations import STANDBY, STARTING, IntegrationStats
 
 STANDBY_SECONDS = 1.0
 """How often a standby asks for the exclusive subscription."""
@@ -97,7 +97,7 @@ class Integration(ABC):
         try:
             await keep_trying(self._attempt, self.stats, "broker")
         finally:
-            self.stats.role = STOPPED
+            self.stats.has_stopped = True
 
     async def _attempt(self, connected: Callable[[], None]) -> None:
         with closing(await self._connect_claimant()) as claimant:

@@ -37,7 +37,7 @@ from sinks.running import SparkSettings, check_spark, explain_failure, job_sessi
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from telemetry.announcements import announce
 from telemetry.health import CachedCheck
-from telemetry.integrations import STOPPED, IntegrationCollector
+from telemetry.integrations import IntegrationCollector
 from telemetry.logs import configure_logs
 from telemetry.registry import process_registry
 from telemetry.server import serving
@@ -141,7 +141,7 @@ def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> Non
         stack.enter_context(serving(registry, settings.telemetry.listen, checks, live))
         _run(spark, integrations, stopping)
         for one in stats:  # after a crash they become unresponsive instead
-            one.role = STOPPED
+            one.has_stopped = True
 
 
 def _slot_settings(slots: int) -> SparkSettings:

@@ -1,13 +1,14 @@
 """What an integration makes of an unexpected error."""
 
 import threading
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 from configuration.integrations.kafka import FromKafka
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaConnection
 from sinks.integrations.integration import Integration
 from sinks.integrations.query import Context
+from sluicemq.kafka.errors import KafkaIOError
 
 
 def test_it_is_retried_and_shown_without_the_password(tmp_path, monkeypatch, caplog):
@@ -35,3 +36,27 @@ def test_it_is_retried_and_shown_without_the_password(tmp_path, monkeypatch, cap
     assert "hunter2" not in f"{state}{caplog.text}"
     assert integration.has_begun.is_set()
     assert pauses[0] < pauses[-1] <= 15
+
+
+def test_a_check_that_fails_after_the_stop_leaves_it_stopped(tmp_path, monkeypatch):
+    stopping, topic = threading.Event(), Mock()
+    for name, fake in {
+        "IntegrationTopic": lambda *_: topic,
+        "PositionFile": Mock(),
+        "Query": MagicMock(),
+        "_WATCH_SECONDS": 0,
+    }.items():
+        monkeypatch.setattr(f"sinks.integrations.integration.{name}", fake)
+    context = Context(KafkaConnection("own.invalid:1"), KafkaTopics(), tmp_path)
+    integration = Integration("in", FromKafka(topic="t", mqtt_topic="t"), context, stopping)
+
+    def outlast_the_stop():
+        stopping.set()
+        integration.stats.has_stopped = True
+        raise KafkaIOError("no answer")
+
+    topic.ends = outlast_the_stop
+    integration.run(spark=None)
+
+    state = integration.stats.record("w", 5)
+    assert (state.state, state.failing, state.last_error) == ("stopped", (), "no answer")
