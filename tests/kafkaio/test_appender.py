@@ -144,4 +144,6 @@ async def test_a_producer_that_alone_reaches_no_broker_is_fatal(brokers, monkeyp
     appender = Appender(kafka, failed.set_result, overrides={"bootstrap.servers": "127.0.0.1:1"})
     appender.append("t", b"", b"", [], lambda *_: None)
     assert "lost its connections" in str(await asyncio.wait_for(failed, 60))
+    # If the brokers stopped first, its last lookup would log their failure seconds later, in another test.
+    await asyncio.wrap_future(appender._watch._lookup)
     appender.close(0)

@@ -6,6 +6,7 @@ import logging
 import socket
 from collections.abc import Callable
 from contextlib import closing
+from threading import get_ident
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
@@ -24,9 +25,9 @@ Lines = Callable[[], list[str]]
 
 @pytest.fixture
 def lines(caplog: pytest.LogCaptureFixture) -> Lines:
-    """Returns the logged lines."""
+    """Returns the lines of this thread. In another, an earlier test's lookup may still wait for its brokers."""
     caplog.set_level(logging.INFO, "kafkaio.client_log")
-    return lambda: [record.getMessage() for record in caplog.records]
+    return lambda: [record.getMessage() for record in caplog.records if record.thread == get_ident()]
 
 
 class Clock:
