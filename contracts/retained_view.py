@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 
+from contracts.deadlines import push_deadline
 from contracts.publish_record import NO_PROPERTIES, PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.topic_index import TopicIndex
@@ -20,7 +21,6 @@ _DELETIONS = 10_000
 """How many recent deletions are remembered, to recognize an older message that follows one."""
 _DELETION_BYTES = 16 << 20  # they have no payload, but a topic and properties
 _PAIR_BYTES = 160  # the memory of an empty user property
-_SPARE = 1_000  # outdated heap entries that are tolerated before a rebuild
 
 
 def charged_bytes(record: PublishRecord) -> int:
@@ -166,9 +166,8 @@ class RetainedView:
         self._index.put(record.topic, held)
         if expires_at is not None:
             self._expiring += 1
-            heapq.heappush(self._expiries, (expires_at, record.topic, self._sequence))
-            if len(self._expiries) > 2 * self._expiring + _SPARE:
-                self._rebuild()
+            entry = expires_at, record.topic, self._sequence
+            push_deadline(self._expiries, entry, self._expiring, self._is_current)
 
     def _delete(self, deletion: RetainedRecord) -> None:
         self._forget(deletion.topic)
@@ -186,10 +185,7 @@ class RetainedView:
             self.charged_messages -= held.size > 0
             self.charged_bytes -= held.size
 
-    def _rebuild(self) -> None:
-        self._expiries = [
-            (held.expires_at_ms, held.topic, held.sequence)
-            for held in self._index
-            if held.expires_at_ms is not None
-        ]
-        heapq.heapify(self._expiries)
+    def _is_current(self, entry: tuple[int, str, int]) -> bool:
+        _, topic, sequence = entry
+        held = self._index.get(topic)
+        return held is not None and held.sequence == sequence

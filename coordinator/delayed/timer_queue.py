@@ -8,9 +8,10 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterator
 
+from contracts.deadlines import drop_outdated
+
 RETRY_MS = 1_000
 """How long postponed messages wait; pending routes are pruned that often."""
-_SPARE_ENTRIES = 100  # so that a small heap is not rebuilt at every removal
 
 
 class TimerQueue:
@@ -37,9 +38,7 @@ class TimerQueue:
         """Remove a published or cancelled message."""
         self._entries.pop(key, None)
         # The quota no longer counts it, but it could stay in the heap for weeks.
-        if len(self._heap) > 2 * len(self._entries) + _SPARE_ENTRIES:
-            self._heap = list(filter(self._is_current, self._heap))
-            heapq.heapify(self._heap)
+        drop_outdated(self._heap, len(self._entries), self._is_current)
 
     @property
     def next_due_ms(self) -> int | None:

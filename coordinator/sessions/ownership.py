@@ -24,6 +24,7 @@ from typing import Any
 from contracts import presence_record
 from contracts.application_progress import Progress, updated
 from contracts.command_answer import DONE, NO_SESSION, NOT_CONNECTED
+from contracts.deadlines import push_deadline
 from contracts.presence_record import (
     CLEAN_START,
     DELETED,
@@ -83,7 +84,6 @@ from contracts.session_record import (
 )
 from contracts.shared_record import is_group
 from coordinator.sessions.commands import changed, reply
-from coordinator.sessions.deadlines import push_deadline
 from coordinator.sessions.effects import (
     Answer,
     Clear,

@@ -10,10 +10,10 @@ import heapq
 from collections.abc import Iterator
 from dataclasses import replace
 
+from contracts.deadlines import push_deadline
 from contracts.session_event import WillBegun
 from contracts.session_record import StoredWill, will_key
 from contracts.will_record import Will
-from coordinator.sessions.deadlines import push_deadline
 from coordinator.sessions.effects import PublishWill, Store
 
 
