@@ -16,6 +16,7 @@ from kafkaio.appender import Appender
 from kafkaio.records import position_of
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka.errors import KafkaIOError, OffsetsRewoundError
+from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
@@ -88,7 +89,7 @@ class Prober:
         self._sequence = 0
         self._last_offsets: dict[int, int] = {}
         self._skipped = 0
-        self._warned_at: float | None = None
+        self._log_throttle = LogThrottle(_WARN_SECONDS)
         self._latency_listeners: list[Callable[[float], None]] = []
 
     def on_latency(self, listener: Callable[[float], None]) -> None:
@@ -164,9 +165,7 @@ class Prober:
                 return  # Kafka stalls; the next probe replaces this one
 
     def _warn(self) -> None:
-        now = self._loop.time()
-        if self._warned_at is None or now - self._warned_at >= _WARN_SECONDS:
-            self._warned_at = now
+        if self._log_throttle.allows(self._loop.time()):
             log.warning(
                 "the router has not answered a probe for %.0f s: messages wait in Kafka", self.waiting_for
             )

@@ -18,6 +18,7 @@ from contracts.retained_view import RetainedEffect, RetainedView, charged_bytes
 from coordinator.allowance import StartupAllowance
 from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
+from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
@@ -57,7 +58,7 @@ class RetainedQuota:
         self.allowance = StartupAllowance(max_messages, max_bytes)
         self._reserved: OrderedDict[str, _Reservation] = OrderedDict()
         self._added_messages = self._added_bytes = 0
-        self._quiet_until = 0.0
+        self._log_throttle = LogThrottle(_LOG_SECONDS)
         self._lock = threading.Lock()
 
     def usage(self) -> list[QuotaUsage]:
@@ -157,8 +158,7 @@ class RetainedQuota:
             cleared = RETAIN_HEADERS[False]
             message.retain = False
             message.headers = [cleared if one == RETAIN_HEADERS[True] else one for one in message.headers]
-        if (now := self._clock()) >= self._quiet_until:
-            self._quiet_until = now + _LOG_SECONDS
+        if self._log_throttle.allows(self._clock()):
             log.warning(
                 "The message of client %r on %r is %s: delete retained messages, or raise %s",
                 message.client_id[:200],

@@ -17,6 +17,7 @@ from contracts.wall_clock import uptime_ms
 from edge.gateway.spool.backlog import SpoolBacklog
 from edge.gateway.spool.batches import Batch, encode_message, join_messages
 from edge.gateway.spool.errors import SpoolWriteError
+from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +54,7 @@ class SpoolWriter:
         self._groups: deque[_Group] = deque()
         self._deleted = 0
         self._loop = asyncio.get_running_loop()
-        self._logged_at, self._is_logged = -math.inf, False
+        self._log_throttle, self._is_logged = LogThrottle(_LOG_INTERVAL), False
         self._wanted = asyncio.Event()
         self._is_closing = False
         self._task = asyncio.create_task(self._run())
@@ -163,8 +164,8 @@ class SpoolWriter:
 
     def _report(self, obstacle: str | None) -> None:
         self.obstacle = obstacle
-        if obstacle is not None and self._loop.time() - self._logged_at > _LOG_INTERVAL:
-            self._logged_at, self._is_logged = self._loop.time(), True
+        if obstacle is not None and self._log_throttle.allows(self._loop.time()):
+            self._is_logged = True
             log.error("Acknowledgements have stopped. %s", obstacle)
         elif obstacle is None and self._is_logged:
             self._is_logged = False

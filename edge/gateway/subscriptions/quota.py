@@ -14,6 +14,7 @@ from edge.gateway.matching.local import LocalSubscriptions
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.formats.topics import SHARE_PREFIX, Shape, is_exclusive, parse_exclusive, shape_of
 from telemetry.counters import Counters
+from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +56,7 @@ class SubscriptionQuota:
         self._limits, self._local, self._counters = limits, local, counters
         self._totals: dict[Connection, _Totals] = {}
         self._nearly_full: set[Connection] = set()
-        self._quiet_until = 0.0
+        self._log_throttle = LogThrottle(_LOG_SECONDS)
 
     def excess(self, connection: Connection, filters: Iterable[str]) -> dict[str, int]:
         """The filters that do not fit, with the reason code for SUBACK. Add the others before the next call."""
@@ -136,8 +137,7 @@ class SubscriptionQuota:
 
     def _report(self, connection: Connection, filter: str, limit: str) -> None:
         self._counters.subscriptions_over_quota += 1
-        if (now := time.monotonic()) >= self._quiet_until:
-            self._quiet_until = now + _LOG_SECONDS
+        if self._log_throttle.allows(time.monotonic()):
             log.warning(
                 "Rejected the subscription of client %r to %r: it exceeds %s",
                 connection.client_id[:200],
