@@ -13,7 +13,6 @@ from contracts.session_event import InboundExchange
 
 DELAYED_QUOTA_EXCEEDED = Result("the cluster holds its maximum number of delayed messages")
 RETAINED_QUOTA_EXCEEDED = Result("the cluster's quota of retained messages is used up")
-ROUTER_BEHIND = Result("MQTT_MAX_HELD_BYTES of publishes already wait for the router; check that it runs")
 
 
 class ProbeSent(Event, frozen=True):

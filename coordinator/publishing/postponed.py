@@ -1,6 +1,5 @@
-"""Publishes whose pending routes do not fit in a record, waiting until the router's table has enough of them.
+"""Publishes that wait until their pending routes fit in a record, or until their quota is loaded.
 
-So do those that wait for a starting coordinator to load their quota.
 They are unacknowledged meanwhile (I1). A client's later publishes queue behind them (I3); other clients go on (I10).
 """
 
@@ -10,51 +9,68 @@ import asyncio
 import logging
 from collections.abc import Callable
 from functools import partial
+from typing import NamedTuple
 
-from contracts.link.port import InboundMessage
-from contracts.link.publishing import ROUTER_BEHIND
+from contracts.link.port import InboundMessage, Result
+from coordinator.allowance import StartupAllowance
 from coordinator.subscriptions.pending_routes import PendingRoutes
 
 log = logging.getLogger(__name__)
 
 RETRY_SECONDS = 0.25
 """How often a waiting publish checks whether its routes fit; probes prune them once a second."""
+_ROUTER_BEHIND = Result("MQTT_MAX_HELD_BYTES of publishes already wait for the router; check that it runs")
+_STILL_LOADING = Result(
+    "MQTT_MAX_HELD_BYTES of publishes already wait while this node loads the retained or delayed messages"
+)
+
+
+class _Queue(NamedTuple):
+    messages: list[InboundMessage]
+    rejection: Result
+    """For a publish that has no room to wait. It names what the head waits for."""
 
 
 class PostponedPublishes:
     """One queue for each connection that waits."""
 
     def __init__(self, routes: PendingRoutes, retry: Callable[[InboundMessage], None]) -> None:
-        """`retry` gets the head of a queue once its routes fit, and must pass it to `resume_or_add`."""
+        """`retry` gets the head of a queue once its wait is over, and must pass it to `resume_or_add`."""
         self._routes, self._retry = routes, retry
         self._loop = asyncio.get_running_loop()
-        self.queues: dict[str, list[InboundMessage]] = {}
+        self.queues: dict[str, _Queue] = {}
 
-    def add(self, message: InboundMessage, room: int = 0) -> None:
-        """Queue or reject a publish. The head of a queue waits until its routes take at most `room` bytes."""
+    def wait_for_router(self, message: InboundMessage, room: int) -> None:
+        """Begin a queue with a publish, until its routes take at most `room` bytes; or reject it."""
         if not self.queues:
             log.warning(
                 "A publish on %r matches too many new subscriptions; it waits until the router has loaded them",
                 message.topic[:80],
                 extra={"client": message.client_id, "topic": message.topic},
             )
-        self.add_until(message, partial(self._routes.fits, message.topic, message.qos, room))
+        self._begin(message, partial(self._routes.fits, message.topic, message.qos, room), _ROUTER_BEHIND)
 
-    def add_until(self, message: InboundMessage, is_ready: Callable[[], bool]) -> None:
-        """The same for any condition."""
-        if not message.postpone():
-            message.settle(ROUTER_BEHIND)
-            return
-        if message.connection_id not in self.queues:
-            self._loop.call_later(RETRY_SECONDS, self._check, message, is_ready)
-        self.queues.setdefault(message.connection_id, []).append(message)
+    def wait_for_quota(self, message: InboundMessage, allowance: StartupAllowance) -> None:
+        """The same until its quota is loaded."""
+        self._begin(message, lambda: not allowance.is_loading, _STILL_LOADING)
 
     def resume_or_add(self, message: InboundMessage) -> list[InboundMessage]:
-        """Remove and return the queue that begins with this publish, or add a later publish to it."""
-        if self.queues[message.connection_id][0] is message:
-            return self.queues.pop(message.connection_id)
-        self.add(message)
+        """Remove and return the queue that begins with this publish, or add or reject a later publish."""
+        queue = self.queues[message.connection_id]
+        if queue.messages[0] is message:
+            return self.queues.pop(message.connection_id).messages
+        if message.postpone():
+            queue.messages.append(message)
+        else:
+            message.settle(queue.rejection)
         return []
+
+    def _begin(self, message: InboundMessage, is_ready: Callable[[], bool], rejection: Result) -> None:
+        if message.postpone():
+            self.queues[message.connection_id] = _Queue([message], rejection)
+            self._loop.call_later(RETRY_SECONDS, self._check, message, is_ready)
+        else:
+            message.settle(rejection)
 
     def _check(self, message: InboundMessage, is_ready: Callable[[], bool]) -> None:
         if message.is_withdrawn() or is_ready():

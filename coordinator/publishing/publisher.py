@@ -107,9 +107,9 @@ class Publisher:
 
     def _postpone_or_reject(self, message: InboundMessage, error: Exception) -> None:
         if isinstance(error, RoutesTooLargeError):
-            self._postponed.add(message, error.room)
+            self._postponed.wait_for_router(message, error.room)
         elif isinstance(error, StillLoadingError):
-            self._postponed.add_until(message, lambda: not error.allowance.is_loading)
+            self._postponed.wait_for_quota(message, error.allowance)
         elif isinstance(error, _NoRoomError):
             message.settle(RETAINED_QUOTA_EXCEEDED)
         else:

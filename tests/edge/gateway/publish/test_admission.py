@@ -262,3 +262,18 @@ async def test_beyond_a_small_allowance_publishes_wait_in_order_for_the_quota_to
     await eventually(lambda: setting.waiting, "the retry")
     setting.release()
     assert [value for value, *_ in setting.kafka.appended] == [b"1", b"2", b"3"]
+
+
+@pytest.mark.parametrize("room", [0, 1])
+async def test_a_publish_without_room_to_wait_for_the_quota_is_rejected_with_that_cause(
+    room, monkeypatch, caplog
+):
+    setting, answers = Setting(), iter([True] * room + [False])
+    monkeypatch.setattr("edge.gateway.publish.pending.PendingPublish.postpone", lambda _: next(answers))
+    setting.retained.allowance.is_loading = True
+    for number in range(1, 3 + room):
+        setting.publish(number, payload=b"x", topic=f"t{number}", retain=number < 3)
+    setting.release()
+    assert setting.counters.refused_publishes == 1
+    assert "loads the retained" in caplog.text
+    assert "router" not in caplog.text
