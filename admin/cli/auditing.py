@@ -8,15 +8,18 @@ import inspect
 import os
 import socket
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack
-from typing import Annotated, Any
+from contextlib import ExitStack, closing
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError
 from configuration.errors import ConfigurationError
-from identity.changes import recording
+from identity.changes import Recorder, recording
+
+if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
+    from identity.audit import AuditTrail
 
 UNAUDITED = {
     "admin", "coordinator", "demo", "gateway", "integrate", "notebooks", "submit", "up",
@@ -64,8 +67,9 @@ def _audited(command: Callable[..., Any], action: str) -> Callable[..., Any]:
                 from admin.cli.identity_database import dry_run_database
 
                 options["database"] = stack.enter_context(dry_run_database(url))
-            with recording(lambda summary, details: _record(url, action, summary, {**details, **cluster})):
-                command(**options)
+            if url:
+                stack.enter_context(recording(_recorder(url, action, cluster, stack)))
+            command(**options)
 
     added = inspect.Parameter(
         "database", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=_AuditDatabase
@@ -75,17 +79,26 @@ def _audited(command: Callable[..., Any], action: str) -> Callable[..., Any]:
     return audited
 
 
-def _record(url: str | None, action: str, summary: str, details: Mapping[str, Any]) -> None:
-    if not url:
-        return
-    from admin.cli.identity_database import identity_database
-    from identity.audit import CLI
+def _recorder(url: str, action: str, cluster: Mapping[str, object], stack: ExitStack) -> Recorder:
+    """The database is opened for the first entry, and closed with the stack."""
+    from admin.cli.identity_database import audit_days, open_or_create, plain_errors
 
-    try:
-        with identity_database(url) as stored:
-            stored.audit.record(_user(), CLI, socket.gethostname(), action, details, summary)
-    except (AdminError, ConfigurationError) as error:
-        notify(f"Warning: the command has taken effect, but the audit trail lacks it: {error}")
+    @functools.cache
+    def trail() -> AuditTrail:
+        from identity.audit import AuditTrail
+
+        return AuditTrail(stack.enter_context(closing(open_or_create(url))), audit_days())
+
+    def record(summary: str, details: Mapping[str, object]) -> None:
+        from identity.audit import CLI
+
+        try:
+            with plain_errors():
+                trail().record(_user(), CLI, socket.gethostname(), action, {**details, **cluster}, summary)
+        except (AdminError, ConfigurationError) as error:
+            notify(f"Warning: the command has taken effect, but the audit trail lacks it: {error}")
+
+    return record
 
 
 def _user() -> str:

@@ -4,17 +4,19 @@ import getpass
 import json
 from contextlib import closing
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 import typer
 
-from admin.cli.auditing import UNAUDITED
+from admin.cli.auditing import UNAUDITED, add_auditing
 from admin.cli.main import app
 from admin.clients.writing import Writer
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import GatewayState
 from identity.audit import AuditTrail
+from identity.changes import record_change
 from identity.database import open_database
 from identity.dump import dump_rows
 from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
@@ -164,3 +166,17 @@ def test_changes_are_listed_as_text_and_without_secrets(sluicemq):
     assert "[red]" in shown
     assert "\x1b" not in shown
     assert "never-to-be-shown" not in shown + json.dumps(listed)
+
+
+def test_the_entries_of_a_command_share_one_connection(sluicemq, database, monkeypatch):
+    changing = typer.Typer()
+
+    @changing.command()
+    def change():
+        for name in "abc":
+            record_change(f"Changed {name}")
+
+    add_auditing(changing)
+    monkeypatch.setattr("identity.database.open_database", opening := Mock(wraps=open_database))
+    changing(["--database", sluicemq.url], standalone_mode=False)
+    assert (AuditTrail(database).count(), opening.call_count) == (3, 1)
