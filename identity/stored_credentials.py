@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
+from typing import Any
 
 from sqlalchemy import Select, bindparam, delete, exc, insert, select, update
 from sqlalchemy.orm import Session
@@ -231,7 +232,14 @@ class StoredCredentials:
         """Change only the password of basic or SCRAM credentials. Raises as `change_rules`."""
         if not password:
             raise InvalidError("the password is empty: give it at least one character")
-        self._change([name], lambda one: with_password(one, password))
+        hashed = with_password(self.get(name), password)  # slow, and the transaction blocks other changes
+
+        def change(stored: Credentials) -> Credentials:
+            if type(stored) is not type(hashed):  # replaced meanwhile
+                return with_password(stored, password)
+            return replace(stored, **_secrets(hashed))
+
+        self._change([name], change)
         record_change(f"Changed the password of the credentials {name}", name=name)
 
     def _change(
@@ -249,10 +257,14 @@ class StoredCredentials:
         return changed
 
 
+def _secrets(credentials: Credentials) -> dict[str, Any]:
+    fields = ("password_hash", "verifiers")
+    return {name: value for name in fields if (value := getattr(credentials, name, None)) is not None}
+
+
 def _record_stored(before: Credentials | None, after: Credentials) -> None:
     summary = f"{'Replaced' if before else 'Added'} the credentials {after.name}"
-    secrets = ("password_hash", "verifiers")
-    if before and any(getattr(before, name, None) != getattr(after, name, None) for name in secrets):
+    if before and _secrets(before) != _secrets(after):
         summary += " and their password"
     record_change(
         summary, **{name: value for name, value in public_fields(after).items() if value is not None}

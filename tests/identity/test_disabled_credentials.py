@@ -147,3 +147,15 @@ def test_an_earlier_release_can_change_them_but_not_enable_them(database):
     with database.writing() as session:
         session.execute(update(CredentialsRow).filter_by(name="ann").values(password_hash="new"))
     assert content(database)[0] == replace(DISABLED[0], password_hash="new")
+
+
+def test_credentials_can_be_changed_while_their_new_password_is_hashed(stored, monkeypatch):
+    new = hash_password(b"new")
+
+    def hash_slowly(_password):
+        stored.set_enabled("ann", True)
+        return new
+
+    monkeypatch.setattr("identity.passwords.hash_password", hash_slowly)
+    stored.set_password("ann", "new")
+    assert (stored.get("ann").password_hash, stored.get("ann").is_enabled) == (new, True)
