@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import zip_longest
 from json.encoder import encode_basestring
 
 from contracts import json_text
@@ -133,6 +134,11 @@ def routes_version(headers: Sequence[tuple[str, bytes | None]]) -> list[int] | N
         return [int(one) for one in (h.first(reversed(headers), ROUTES_VERSION) or b"").split(b",")]
     except ValueError:
         return None
+
+
+def is_older_version(read: Sequence[int], needed: Sequence[int]) -> bool:
+    """Whether one `routes_version` lacks subscription changes that another has."""
+    return any(has < needs for has, needs in zip_longest(read, needed, fillvalue=0))
 
 
 def route_rows(filter: str, kind: str, nodes: Iterable[str]) -> bytes:

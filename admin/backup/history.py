@@ -9,11 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import replace
-from itertools import zip_longest
 
 from admin.backup.entries import Headers
 from contracts.persisted_record import Message
-from contracts.publish_record import ROUTES_VERSION, routes_version, routes_version_header
+from contracts.publish_record import ROUTES_VERSION, is_older_version, routes_version, routes_version_header
 from contracts.routed_record import includes
 from contracts.session_event import StoredChange, StoredHistory, Subscription
 from contracts.shared_record import is_group
@@ -70,8 +69,7 @@ class Changes:
             if read is None:  # no persistent session subscribed at QoS 0 then
                 has_older_routes = may_be_older and has_qos_0
             else:
-                offsets = zip_longest(read, change.routes_version, fillvalue=0)
-                has_older_routes = any(has < needs for has, needs in offsets)
+                has_older_routes = is_older_version(read, change.routes_version)
             if not (has_older_routes or change.end is None or includes(change.end, *position)):
                 break
             if is_queued() and not includes(change.start, *position):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from pathlib import Path
 
 from prometheus_client.core import Metric
@@ -53,11 +52,6 @@ def scraped_metrics(scrape: str, part: str) -> dict[str, tuple[str, frozenset[st
 def shown_name(family: Metric) -> str:
     """A metric's name as its samples have it."""
     return f"{family.name}_total" if family.type == "counter" else family.name
-
-
-def sample_names(families: Iterable[Metric]) -> set[str]:
-    """The names that expressions may use."""
-    return {sample.name for family in families for sample in family.samples}
 
 
 def _labels(family: Metric) -> frozenset[str]:

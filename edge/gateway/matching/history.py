@@ -13,12 +13,12 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import count, takewhile, zip_longest
+from itertools import count, takewhile
 from operator import attrgetter
 
 from pyroaring import BitMap64
 
-from contracts.publish_record import routes_version
+from contracts.publish_record import is_older_version, routes_version
 from contracts.routed_record import Route, includes
 from contracts.session_event import StoredChange, StoredHistory
 from contracts.session_subscriptions import estimated_bytes
@@ -198,9 +198,7 @@ class SubscriptionHistory:
 def _may_precede(change: Change, route: Route, read: Sequence[int] | None) -> bool:
     if change.end is None or includes(change.end, route.partition, route.offset):
         return True
-    return read is not None and any(
-        has < needs for has, needs in zip_longest(read, change.routes_version, fillvalue=0)
-    )
+    return read is not None and is_older_version(read, change.routes_version)
 
 
 def _has_qos_0(subscriptions: Mapping[str, Subscription]) -> bool:

@@ -39,11 +39,6 @@ class Buffer:
         self._max_bytes = max(min(max_bytes, WINDOW_BYTES), 1)
         self._bytes = self._freed_messages = self._freed_bytes = 0
 
-    @property
-    def has_whole_backlog(self) -> bool:
-        """Whether all messages from before the attachment have arrived."""
-        return self.backlog is not None and self.complete > self.backlog.last_offset
-
     def attach(self, complete: int) -> tuple[Attach, Credit]:
         """The commands that attach it to a new stream; `complete` is from the last page of the previous one."""
         resume = None
