@@ -85,7 +85,8 @@ spec:
               cpu: 100m
               memory: 256Mi
             limits:
-              memory: 512Mi
+              # About 700 MiB at the default quota of retained messages (docs/quotas.md). Sessions need more.
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
