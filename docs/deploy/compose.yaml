@@ -178,7 +178,7 @@ services:
       - --kafka=${KAFKA_SERVERS:-kafka:9092}
       - --router-id=router
       - --snapshot-dir=/tmp/sluicemq-routes
-      # Only to migrate the checkpoint of release 9f661f1, if the volume has one.
+      # Only for an upgrade (docs/upgrading.md).
       - --checkpoint=/checkpoint/router
     volumes: ["checkpoint:/checkpoint:ro"]
     # A router waits up to 60 s for the other to take over.

@@ -1,4 +1,4 @@
-"""The steps of docs/operations.md, from commit 96e907ea and under traffic."""
+"""The steps of docs/upgrading.md, from commit 96e907ea and under traffic."""
 
 import asyncio
 import subprocess
