@@ -15,7 +15,7 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from admin.stack.wheel import SOURCE
 
-FIRST, SECOND = "9f661f1", "96e907ea"
+FIRST, SECOND, THIRD = "9f661f1", "96e907ea", "39f0ace3"
 
 _STACK = """
 import json, pathlib, sys

@@ -1,10 +1,10 @@
-"""The data of both earlier releases continues, and the first one's gateways work beside the current ones."""
+"""The data and backups of earlier releases continue, and the first one's gateways work beside the current ones."""
 
 import asyncio
 import sqlite3
 import subprocess
 import sys
-from contextlib import closing, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from itertools import count
 
 import pytest
@@ -22,7 +22,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from kafkaio.topics import partition_count
 from tests.live.device import device, publish_all
 from tests.live.peers import eventually, within
-from tests.upgrade.release import FIRST, SECOND, Release
+from tests.upgrade.release import FIRST, SECOND, THIRD, Release
 from tests.upgrade.sessions import (
     QUEUED,
     SETTINGS,
@@ -72,33 +72,74 @@ async def test_upgrade_from_the_first_release(tmp_path):
 
 
 async def test_a_stopped_stack_of_the_second_release_continues_with_its_sql_stores(tmp_path):
-    release, data = Release(SECOND, tmp_path / "release", SETTINGS), tmp_path / "data"
-    urls = {name: f"sqlite:///{tmp_path}/{name}.db" for name in ("store", "message_store", "database")}
+    async with used_stack(Release(SECOND, tmp_path / "release", SETTINGS), tmp_path) as (_, open_deliveries):
+        pass
+    with current_stack(tmp_path) as stack:
+        await check_continuation(stack, tmp_path, open_deliveries, 24)
+
+
+@pytest.mark.long
+async def test_the_third_release_continues_from_its_data_and_from_its_backup(tmp_path):
+    release = Release(THIRD, tmp_path / "release", SETTINGS)
+    saved, copy = tmp_path / "saved", tmp_path / "copy"
+    async with used_stack(release, tmp_path, partitions=1) as (old, open_deliveries):
+        old.stop_part("gw1")  # for an exact backup
+        release.command(
+            "backup", saved, "--kafka", old.kafka, "--store", old.store, database_option(tmp_path)
+        )
+
+    with current_stack(tmp_path) as stack:
+        await check_continuation(stack, tmp_path, open_deliveries, 24)
+        for part in ("gw1", "sink", "router"):  # The copy needs only its Kafka.
+            stack.supervisor.stop_part(part)
+        copy.mkdir()
+        target = ["--kafka", stack.kafka, "--topic-prefix=copy", "--partitions=2", database_option(copy)]
+        sluicemq("restore", saved, *target)
+        with current_stack(copy, kafka=stack.connection, topic_prefix="copy") as restored:
+            await check_continuation(restored, copy, open_deliveries, 1)  # A backup has no message store.
+
+
+@asynccontextmanager
+async def used_stack(release, folder, **options):
+    """Yield an earlier release's stack with data in each SQL store, and the open deliveries."""
     release.command(
-        "credentials",
-        "add",
-        "sensor",
-        "--client-id",
-        "sensor",
-        "--no-password",
-        "--database",
-        urls["database"],
+        "credentials", "add", "sensor", "--client-id=sensor", "--no-password", database_option(folder)
     )
-    with release.stack(data, **urls) as old:
+    with release.stack(folder / "data", **sql_urls(folder), **options) as old:
         open_deliveries = await leave_exchanges_open(old.mqtt[0])
         await queue_messages(old.mqtt[0])
         # Opening the stores with the current code would migrate them under the running sinks.
-        await eventually(lambda: stored_messages(tmp_path) == 23, "the message sink has caught up", 180)
-        await eventually(lambda: stored_queue(tmp_path) == len(QUEUED), "the sink has stored the queue", 180)
+        await eventually(lambda: stored_messages(folder) == 23, "the message sink has caught up", 180)
+        await eventually(lambda: stored_queue(folder) == len(QUEUED), "the sink has stored the queue", 180)
+        yield old, open_deliveries
 
-    with embedded_stack(StackOptions(data, gateways=1, gateway_settings=SETTINGS, **urls)) as stack:
-        await wait_until_stored(stack.store, QUEUED)
-        await finish_exchanges(stack.mqtt[0], *open_deliveries)
-        await receive_queued(stack.mqtt[0], QUEUED)
-        await eventually(lambda: stored_messages(tmp_path) == 24, "the message sink continues", 180)
-        assert [part for part in stack.supervisor.names if stack.restarts(part)] == []
-    command = [sys.executable, "-m", "admin", "credentials", "list", "--json", "--database", urls["database"]]
-    assert '"sensor"' in await asyncio.to_thread(subprocess.check_output, command, text=True)
+
+def current_stack(folder, **options):
+    return embedded_stack(
+        StackOptions(folder / "data", gateways=1, gateway_settings=SETTINGS, **sql_urls(folder), **options)
+    )
+
+
+async def check_continuation(stack, folder, open_deliveries, messages):
+    """Clients find what `used_stack` has left. They publish once more, and the message store then has `messages`."""
+    await wait_until_stored(stack.store, QUEUED)
+    await finish_exchanges(stack.mqtt[0], *open_deliveries)
+    await receive_queued(stack.mqtt[0], QUEUED)
+    await eventually(lambda: stored_messages(folder) == messages, "the message sink continues", 180)
+    assert [part for part in stack.supervisor.names if stack.restarts(part)] == []
+    assert '"sensor"' in sluicemq("credentials", "list", "--json", database_option(folder))
+
+
+def sluicemq(*arguments):
+    return subprocess.check_output([sys.executable, "-m", "admin", *arguments], text=True)
+
+
+def sql_urls(folder):
+    return {name: f"sqlite:///{folder}/{name}.db" for name in ("store", "message_store", "database")}
+
+
+def database_option(folder):
+    return f"--database={sql_urls(folder)['database']}"
 
 
 def rows(path, query):
