@@ -92,9 +92,14 @@ def _check_variable(name: str) -> UnknownName | None:
     # Other programs use many of our names without the prefix, but this one decides whether the broker is open.
     if _is_nearly(name, _stem(_PROVIDERS)) and _PROVIDERS not in environment():
         return UnknownName(name, "the environment", _PROVIDERS, is_fatal=True)
-    near = [one for one in _variables() if _is_nearly(name, one.name)]
-    best = max(near, key=lambda one: _similarity(name, one.name), default=None)
+    best = _nearest_variable(name)
     return UnknownName(name, "the environment", best.name, best.security) if best else None
+
+
+@cache
+def _nearest_variable(name: str) -> _Candidate | None:
+    near = [one for one in _variables() if _is_nearly(name, one.name)]
+    return max(near, key=lambda one: _similarity(name, one.name), default=None)
 
 
 def _unknown_keys(table: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
@@ -179,6 +184,7 @@ def _words(name: str) -> tuple[str, ...]:
     return tuple(re.findall(r"[A-Z0-9]+", name.upper().replace("TLS", "SSL")))
 
 
+@cache
 def _similarity(one: str, other: str) -> float:
     return SequenceMatcher(None, "".join(_words(one)), "".join(_words(other))).ratio()
 

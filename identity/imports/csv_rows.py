@@ -147,7 +147,7 @@ def _find_header(
         for separator in _SEPARATORS
     )
     number, separator, cells = max(
-        candidates, key=lambda one: (len(known.keys() & map(_fold, one[2])), -one[0], len(one[2]))
+        candidates, key=lambda one: (len(known.keys() & map(_fold, set(one[2]))), -one[0], len(one[2]))
     )
     names = [_fold(cell) for cell in cells]
     listed = ", ".join(column.replace("_", " ") for column in columns)
