@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import itertools
 import os
+import shutil
 from collections.abc import Callable, Iterator
 from concurrent.futures import wait
 from dataclasses import dataclass
@@ -15,6 +16,7 @@ from hypothesis import HealthCheck, settings
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
 from bench.browser import chromium, running_chromium
+from identity.database import open_database
 from kafkaio import shared_clients
 from kafkaio.clients import new_admin
 from tests import jvm_names
@@ -98,6 +100,19 @@ def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config)
     )
     with embedded_stack(options) as stack:
         yield stack
+
+
+@pytest.fixture(scope="session")
+def _migrated_identity_file(tmp_path_factory):
+    path = tmp_path_factory.mktemp("migrated") / "identity.db"
+    open_database(f"sqlite:///{path}").close()
+    return path
+
+
+@pytest.fixture
+def identity_url(_migrated_identity_file, tmp_path):
+    """An empty identity database in `tmp_path`. Copying one is much faster than running its migrations."""
+    return f"sqlite:///{shutil.copy(_migrated_identity_file, tmp_path)}"
 
 
 @pytest.fixture(scope="module")

@@ -9,6 +9,7 @@ from admin.stack.embedded import StackOptions, embedded_stack
 from edge.mqtt.packets import Will
 from tests.live.conftest import connect, topic
 from tests.live.device import device, numbered, publish_all
+from tests.live.integrations import test_session as integrations
 from tests.live.peers import eventually
 from tests.spark_session import spark_session
 from tests.upgrade.sessions import wait_until_stored
@@ -92,6 +93,10 @@ async def test_a_lost_connection_publishes_its_will(connect, gateway, edge, topi
     await watcher.subscribe(topic)
     mortal.client.drop()
     assert await watcher.payloads() == ["gone"]
+
+
+async def test_a_webhook_resumes_after_a_restart(stack, connect, topic, unique, tmp_path):
+    await integrations.test_a_restart_repeats_a_message_with_its_id(stack, connect, topic, unique, tmp_path)
 
 
 async def test_spark_reads_messages_and_publishes_a_result(stack, connect, gateway, tmp_path):

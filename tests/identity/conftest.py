@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import pytest
 
@@ -18,6 +18,12 @@ class Clock:
 
     def __call__(self) -> float:
         return self.now
+
+
+@pytest.fixture(autouse=True)
+def _without_the_bundle_of_public_authorities(monkeypatch):
+    """Each HTTP client would spend a tenth of a second on parsing it."""
+    monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
 
 
 @pytest.fixture
@@ -41,9 +47,9 @@ def open_it(clock: Clock) -> Iterator[Callable[[str], Database]]:
 
 
 @pytest.fixture
-def database(tmp_path: Path, open_it: Callable[[str], Database]) -> Database:
+def database(identity_url: str, open_it: Callable[[str], Database]) -> Database:
     """An empty database."""
-    return open_it(f"sqlite:///{tmp_path}/identity.db")
+    return open_it(identity_url)
 
 
 @pytest.fixture(scope="session", params=["sqlite", POSTGRESQL, MARIADB])

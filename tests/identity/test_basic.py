@@ -15,6 +15,7 @@ from identity.passwords import hash_password, is_password, verify_dummy_hash
 from identity.stored_credentials import StoredCredentials
 from identity.verified_passwords import VerifiedPasswords
 from tests.identity.conftest import Clock
+from tests.identity.hashing import cheap_hashes
 
 
 class Checks:
@@ -42,6 +43,7 @@ def checks(monkeypatch: pytest.MonkeyPatch) -> Checks:
 
 
 @pytest.fixture
+@cheap_hashes()
 def stored(database: Database) -> StoredCredentials:
     """Three sets of credentials that a client may fall under."""
     stored = StoredCredentials(database)

@@ -16,6 +16,7 @@ from identity.database import open_database
 from identity.roles import UserRole
 from tests.admin.api.cluster import FakeCluster
 from tests.admin.cluster.fakes import FakeParts
+from tests.identity.hashing import cheap_hashes
 
 PASSWORD = "a-long-password"
 
@@ -29,9 +30,9 @@ def cluster() -> FakeCluster:
 
 
 @pytest.fixture
-def services(tmp_path: Path, cluster: FakeCluster) -> Iterator[Services]:
+def services(identity_url: str, cluster: FakeCluster) -> Iterator[Services]:
     """Empty."""
-    database = open_database(f"sqlite:///{tmp_path}/identity.db")
+    database = open_database(identity_url)
     yield Services(database, clients=cluster.services)
     database.close()
 
@@ -67,10 +68,12 @@ def nobody(app) -> TestClient:
 @pytest.fixture
 def log_in(app, services: Services) -> LogIn:
     """Logs in with a cookie, as a user named after the role."""
-    services.users.add("first", PASSWORD)
+    with cheap_hashes():
+        services.users.add("first", PASSWORD)
 
     def log_in(role: UserRole) -> TestClient:
-        services.users.add(role, PASSWORD, role)
+        with cheap_hashes():
+            services.users.add(role, PASSWORD, role)
         client = TestClient(app, base_url=f"http://testserver{PREFIX}")
         answer = client.post("/session", json={"name": role, "password": PASSWORD})
         assert answer.status_code == 200, answer.text

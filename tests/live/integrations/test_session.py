@@ -10,6 +10,8 @@ from edge.mqtt.properties import Properties
 from tests.admin.integrations.systems import HttpEndpoint, integrating
 from tests.live.peers import eventually
 
+pytestmark = pytest.mark.integration
+
 
 async def test_a_restart_repeats_a_message_with_its_id(stack, connect, topic, unique, tmp_path):
     name, peer, began_at = unique("hook"), await connect(stack.mqtt[0]), epoch_ms()
@@ -31,7 +33,6 @@ async def test_a_restart_repeats_a_message_with_its_id(stack, connect, topic, un
     assert letter["id"] == endpoint.documents(404)[0]["id"] != first["id"]
 
 
-@pytest.mark.integration
 async def test_large_messages_wait_in_the_session(stack, connect, topic, unique, tmp_path):
     peer = await connect(stack.mqtt[0])
     with HttpEndpoint(lambda _request: 503) as endpoint:

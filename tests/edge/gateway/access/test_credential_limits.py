@@ -35,8 +35,8 @@ class Gateway(Guarded):
 
 
 @pytest.fixture
-async def gateway(tmp_path):
-    gateway = Gateway(open_database(f"sqlite:///{tmp_path}/identity.db"))
+async def gateway(identity_url):
+    gateway = Gateway(open_database(identity_url))
     yield gateway
     await gateway.access.close()
 

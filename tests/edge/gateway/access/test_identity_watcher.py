@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -31,9 +30,9 @@ UP = Rules(publish=("up/.*",), subscribe=("down/.*",))
 
 
 @pytest.fixture
-def database(tmp_path: Path) -> Iterator[Database]:
+def database(identity_url: str) -> Iterator[Database]:
     """An empty database."""
-    database = open_database(f"sqlite:///{tmp_path}/identity.db")
+    database = open_database(identity_url)
     yield database
     database.close()
 
