@@ -15,6 +15,7 @@ from pyspark.sql import functions as F  # noqa: N812
 
 from bench.devices import lorawan_uplink, opc_ua_message
 from sluicemq.spark.exploring.schemas import schema_of
+from sluicemq.spark.payloads import containers
 from sluicemq.spark.payloads.plain import plain_pattern
 from sluicemq.spark.payloads.texts import MAX_TEXT_BYTES
 from sluicemq.spark.selection import select_messages
@@ -25,6 +26,12 @@ pytestmark = pytest.mark.integration
 AT = 1_798_275_559
 """41 s before `CAME_AT`."""
 NO_OBJECT, UNKNOWN = [("", "not exactly one JSON object")], [("", "no field of the schema")]
+
+
+@pytest.fixture(params=[100, 0], ids=["small schema", "large schema"])
+def any_size(request, monkeypatch):
+    """Each of the two conversions for payloads that are not plain."""
+    monkeypatch.setattr(containers, "MOST_EXPRESSIONS", request.param)
 
 
 def read(spark, payloads, schema, *columns, **options):
@@ -48,6 +55,7 @@ def as_json(value):
     return list(map(as_json, value)) if isinstance(value, list) else value
 
 
+@pytest.mark.usefixtures("any_size")
 def test_an_object_is_read_whole_or_flagged(spark):
     accepted = [
         '{"celsius":21.5,"other":[{"a":1}]}',
@@ -58,6 +66,8 @@ def test_an_object_is_read_whole_or_flagged(spark):
         '{"celsius":"1","celsius":21.5}',
         '{"a\\u0000CELSIUS":1,"b":2,"celsius":21.5,"x":nan}',
         '{"celsius":2.15e1}',
+        '{"celsius":21.5,"CELSIUS":1}',
+        '{"Celsius":21.5,"a,celsius":1,"":2}',
         '\ufeff {"celsius":21.5}\r\n\0',
         '{"x":nan,"y":[-inf,NaN],"z":"\\" nan","Celsius":21.5}',
     ]
@@ -82,6 +92,7 @@ def test_an_object_is_read_whole_or_flagged(spark):
     assert read(spark, expected, "celsius double", "data", "malformed", "errors") == expected
 
 
+@pytest.mark.usefixtures("any_size")
 def test_a_bad_field_spares_the_others_at_any_depth(spark):
     schema = "id int, ENERGY struct<Power double, Volts array<int>>,"
     schema += "parts array<struct<on boolean>>, by map<string,tinyint>"
@@ -103,6 +114,8 @@ def test_a_bad_field_spares_the_others_at_any_depth(spark):
         '{"ENERGY":{"Power":"x"}}': (None, ["ENERGY.Power"]),
     }
     assert read(spark, expected, schema, "data", "errors.field") == expected
+    in_order = {'{"c":"x","b":"x","a":"x"}': (["a", "b", "c"],)}
+    assert read(spark, in_order, "a int, b double, c int", "errors.field") == in_order
     deep = {'[{"a":[{"B":[{"c":[1,"x"]}]}]}]': ([([([([1, None],)],)],)], ["[0].a[0].b[0].c[1]"])}
     schema = "array<struct<a:array<struct<b:array<struct<c:array<int>>>>>>>"
     assert read(spark, deep, schema, "data", "errors.field") == deep
@@ -127,8 +140,9 @@ def test_other_schemas(spark, schema, expected):
     assert found == {payload: (value, value is None) for payload, value in expected.items()}
 
 
+@pytest.mark.usefixtures("any_size")
 def test_other_types_and_names_of_fields(spark):
-    schema = "d decimal(30,20), s string, day date, raw binary, a int, A int, `it's $x.y` int, end int"
+    schema = "d decimal(30,20), s string, day date, raw binary, a int, A int, `it's $x.y,z` int, end int"
     expected = {
         '{"d":0.12345678901234567891,"s":{"a":[1]}}': {
             "d": Decimal("0.12345678901234567891"),
@@ -136,7 +150,8 @@ def test_other_types_and_names_of_fields(spark):
         },
         '{"day":"2026-01-02","raw":"AP8="}': {"day": date(2026, 1, 2), "raw": b"\0\xff"},
         '{"day":"2026"}': None,
-        '{"A":1,"it\'s $x.y":2,"end":3}': {"A": 1, "it's $x.y": 2, "end": 3},
+        '{"A":1,"it\'s $x.y,z":2,"end":3}': {"A": 1, "it's $x.y,z": 2, "end": 3},
+        '{"IT\'S $X.Y,Z":"2"}': {"it's $x.y,z": 2},
         "{'s':'is nan'}": {"s": "is nan"},
     }
     for payload, (data, is_flagged) in read(spark, expected, schema, "data", "size(errors) > 0").items():
@@ -217,6 +232,7 @@ def test_the_default_event_time_is_that_of_a_spooled_publish(spark):
     assert select_messages(given, "#").selectExpr("unix_seconds(event_time)").collect() == [(1,)]
 
 
+@pytest.mark.usefixtures("any_size")
 def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
     chance, whole = (
         random.Random(30),
@@ -230,18 +246,8 @@ def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
             text = text[:at] + chance.choice(["", *'{}[],:"e.-1 \n']) + text[at + chance.randint(0, 3) :]
         payloads.add(text)
     # Each type meets the values at the edges of the others. `read` compares both ways of reading them.
-    kinds = [
-        "tinyint",
-        "smallint",
-        "bigint",
-        "float",
-        "double",
-        "decimal(4,2)",
-        "boolean",
-        "string",
-        "binary",
-    ]
-    kinds += ["date", "timestamp", "timestamp_ntz"]
+    kinds = ["int", "bigint", "float", "double", "boolean", "string", "timestamp"]
+    kinds += ["tinyint", "smallint", "decimal(4,2)", "binary", "date", "timestamp_ntz"]
     edges = [
         127,
         128,
@@ -262,17 +268,22 @@ def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
     edges += [
         f"2026-01-31T{time}" for time in ("24:00:00", "23:59:60", "23:59:59.123456789+0530", "01:00:00+19:00")
     ]
-    payloads |= {json.dumps({f"k{number}": edge}) for number in range(len(kinds)) for edge in edges}
+    payloads |= {
+        json.dumps({f"k{number}": edge} | rest)
+        for number in range(len(kinds))
+        for edge in edges
+        for rest in ({}, {"c": 1})
+    }
     others = ", ".join(f"k{number} {kind}" for number, kind in enumerate(kinds))
     found = read(
-        spark, payloads, f"a double, n struct<b array<int>>, c int, {others}", "data", "size(errors) > 0"
+        spark, payloads, f"{others}, a double, n struct<b array<int>>, c int", "data", "size(errors) > 0"
     )
     accepted = {payload: data for payload, (data, is_flagged) in found.items() if not is_flagged}
     assert 100 < len(accepted) < 2_000
     for payload, data in accepted.items():
         parsed = json.loads(payload)
         nested = (parsed["n"].get("b"),) if "n" in parsed else None
-        assert data[:3] == (parsed.get("a"), nested, parsed.get("c")), payload
+        assert data[-3:] == (parsed.get("a"), nested, parsed.get("c")), payload
 
 
 def test_wide_and_nested_messages_are_plain_and_read_whole(spark):
@@ -283,6 +294,13 @@ def test_wide_and_nested_messages_are_plain_and_read_whole(spark):
     is_plain = F.col("payload").cast("string").rlike(plain_pattern(typed.schema["data"].dataType))
     found = [(as_json(data), plain) for data, plain in rows.select("data", is_plain).collect()]
     assert found == [*((json.loads(one), True) for one in payloads), ({"fCnt": 2}, False)]
+
+
+def test_a_wide_schema_with_conditions_on_its_fields(spark):
+    names = [f"f{number}" for number in range(400)]
+    given = records(spark, {"value": json.dumps(dict.fromkeys(names, 1)).encode()}, {"value": b'{"F7":2}'})
+    typed = select_messages(given.coalesce(1), "#", ", ".join(f"{name} double" for name in names))
+    assert typed.where("data.f7 > 1 AND NOT malformed").select("offset").collect() == [(1,)]
 
 
 SCALARS = [

@@ -11,10 +11,10 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
-from sluicemq.spark.payloads.conversion import convert_payload, result_type
+from sluicemq.spark.payloads.conversion import convert_payload
 from sluicemq.spark.payloads.kinds import depth, map_scalars
 from sluicemq.spark.payloads.scalars import convert_scalar, rejection
-from sluicemq.spark.payloads.sql import NO_ERRORS, error, let, literal, null, struct, typed_let
+from sluicemq.spark.payloads.sql import NO_ERRORS, error, let, literal, null, result_type, struct, typed_let
 from sluicemq.spark.payloads.texts import payload_text
 
 _TEXT, _REASON, _DATA_ERRORS, _GIVEN_TIME, _TIME, _TIME_ERRORS = (
@@ -78,7 +78,7 @@ def _add_data(rows: DataFrame, own: Callable[[str], str], kind: T.DataType, zone
     needed, conf = _PASSES + _PASSES_PER_LEVEL * depth(kind), rows.sparkSession.conf
     if needed > int(conf.get(_MOST_PASSES) or 0):
         conf.set(_MOST_PASSES, str(needed))
-    errors = f"IF({_TEXT} IS NULL, {error('', _REASON)}, converted.errors)"
+    errors = f"IF({_TEXT} IS NULL, {error(literal(''), _REASON)}, converted.errors)"
     columns = {
         own("data"): "converted.data",
         own("malformed"): "converted.data IS NULL",
@@ -98,8 +98,9 @@ def _add_time(rows: DataFrame, received_at: str, zone: str | None, max_ahead: ti
         micros = max_ahead // timedelta(microseconds=1)
         is_ahead = f"unix_micros(moment) > unix_micros(`{received_at}`) + {micros}"
         reasons[is_ahead] = f"more than {max_ahead.total_seconds():g} s ahead of the time of arrival"
+    field = literal("event_time")
     rejected = " ".join(
-        f"WHEN {condition} THEN {struct(**{_TIME: 'NULL', _TIME_ERRORS: error('event_time', literal(reason))})}"
+        f"WHEN {condition} THEN {struct(**{_TIME: 'NULL', _TIME_ERRORS: error(field, literal(reason))})}"
         for condition, reason in reasons.items()
     )
     accepted = struct(**{_TIME: "moment", _TIME_ERRORS: NO_ERRORS})

@@ -37,16 +37,29 @@ def depth(kind: T.DataType) -> int:
 
 
 def map_scalars(
-    kind: T.DataType, change: Callable[[T.DataType], T.DataType], numbered: bool = False
+    kind: T.DataType, change: Callable[[T.DataType], T.DataType], renames: bool = False
 ) -> T.DataType:
-    """The same containers, all nullable, with other scalars. `numbered` names the fields `f0`, `f1` and so on."""
-    inner = [map_scalars(child, change, numbered) for child in children(kind)]
+    """The same containers, all nullable, with other scalars. `renames` numbers the fields."""
+    inner = [map_scalars(child, change, renames) for child in children(kind)]
     if isinstance(kind, T.StructType):
-        names = [f"f{number}" for number in range(len(inner))] if numbered else kind.names
+        names = [f"f{number}" for number in range(len(inner))] if renames else kind.names
         return T.StructType(list(map(T.StructField, names, inner)))
     if isinstance(kind, T.MapType):
         return T.MapType(T.StringType(), inner[0])
     return T.ArrayType(inner[0]) if inner else change(kind)
+
+
+def numbered(kind: T.DataType) -> T.DataType:
+    """The type with fields named `f0`, `f1` and so on, because Spark's lookup by name ignores letter case."""
+    return map_scalars(kind, lambda same: same, renames=True)
+
+
+def places_by_type(kind: T.StructType) -> dict[T.DataType, list[int]]:
+    """The positions of the fields of each type."""
+    places: dict[T.DataType, list[int]] = {}
+    for place, child in enumerate(children(kind)):
+        places.setdefault(child, []).append(place)
+    return places
 
 
 def ddl(kind: T.DataType) -> str:

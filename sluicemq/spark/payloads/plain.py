@@ -2,7 +2,8 @@
 
 It must never match what the parser would silently misread, such as a name in another letter case or `NaN`, nor text
 that `convert_scalar` rejects. It may match what the parser rejects, and a good payload that it misses is only slower.
-Repeated groups are possessive, so Java matches them in linear time and without recursion.
+Repeated groups are possessive, so Java matches them in linear time and without recursion. White space is
+not, because Java has a faster loop for a greedy character class.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from sluicemq.spark.payloads.kinds import children, is_variant
 STRING = r'"(?>[^"\\]*)(?:"|(?:\\.[^"\\]*+)++")'
 
 _NEVER = "(?!)"
-_COLON, _NEXT = r"\s*+:\s*+", r"\s*+(?:,\s*+|(?=[\]}]))"
+_COLON, _NEXT = r"\s*:\s*", r"\s*(?:,\s*|(?=[\]}]))"
 _DEEPEST_SKIPPED = 8
 _CONTAINER = reduce(
     lambda inner, _: rf"""[\[{{](?:{STRING}|[^"'\[\]{{}}]++|{inner})*+[\]}}]""",
@@ -50,12 +51,22 @@ _SCALARS: tuple[tuple[type[T.DataType], str], ...] = (
     (T.DateType, _TIME),
     (T.BinaryType, r'"(?:[A-Za-z0-9+/]{4})*+(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?"'),
 )
+_USUAL: dict[T.DataType, str] = {
+    **dict.fromkeys((T.DoubleType(), T.FloatType()), "[-.0123456789]{1,28}+"),
+    **dict.fromkeys((T.IntegerType(), T.LongType()), "[-0-9]+"),
+    T.BooleanType(): "(?:true|false)",
+    T.StringType(): r'"[^"\\]*"',
+    T.TimestampType(): f"(?:{_TIME}|{_UNIX_TIME})",
+}
+"""The most common forms among `_SCALARS`."""
+_MOST_IN_ORDER = 300
+"""Each takes a frame of Java's stack."""
 
 
 def plain_pattern(kind: T.DataType) -> str:
     """The expression for a whole payload of a container type."""
     value = _object(kind, needs_field=True) if isinstance(kind, T.StructType) else _value(kind)
-    return rf"\A\s*+{value}\s*+\z"
+    return rf"\A\s*{value}\s*\z"
 
 
 def _value(kind: T.DataType) -> str:
@@ -64,8 +75,8 @@ def _value(kind: T.DataType) -> str:
     if inner := children(kind):
         element = f"(?>{_value(inner[0])}|null){_NEXT}"
         if isinstance(kind, T.ArrayType):
-            return rf"\[\s*+(?:{element})*+\]"
-        return rf"\{{\s*+(?:{STRING}{_COLON}{element})*+\}}"
+            return rf"\[\s*(?:{element})*+\]"
+        return rf"\{{\s*(?:{STRING}{_COLON}{element})*+\}}"
     known = (pattern for scalar, pattern in _SCALARS if isinstance(kind, scalar))
     return _ANY if is_variant(kind) else next(known, _NEVER)
 
@@ -77,16 +88,33 @@ def _object(kind: T.StructType, needs_field: bool = False) -> str:
     for field in fields:
         names.setdefault(field.dataType, []).append(field.name)
     known = [f'{_one_of(some)}"{_COLON}(?>{_value(one)}|null)' for one, some in names.items()]
-    other = rf'(?!(?iu:{_one_of(field.name for field in fields)})")[^"\\]*+"{_COLON}(?>{_ANY})'
+    other = rf'(?!(?iu:{_one_of(field.name for field in fields)})")[^"\\]*"{_COLON}(?>{_ANY})'
     first = f'(?:"{other}{_NEXT})*+(?=")' if needs_field else ""
-    return rf'\{{\s*+{first}(?:"(?:{"|".join([*known, other])}){_NEXT})*+\}}'
+    return rf'\{{\s*{first}{_in_order(fields)}(?:"(?:{"|".join([*known, other])}){_NEXT})*+\}}'
+
+
+def _in_order(fields: list[T.StructField]) -> str:
+    """A shortcut for the many payloads that have the schema's order. It spares the search for each name."""
+    steps = []
+    for field in fields[:_MOST_IN_ORDER]:
+        value = _USUAL.get(field.dataType)
+        if value is None:
+            break
+        steps.append(rf'(?:"{re.escape(field.name)}":\s*{value},\s*)?+')
+    return "".join(steps)
 
 
 def _one_of(names: Iterable[str]) -> str:
-    """Alternatives that share their prefixes, so that a key is not compared with each name."""
+    """Alternatives that share their prefixes and endings, so that a key is not compared with each name."""
     ordered = sorted(set(names))
     shared = commonprefix(ordered)  # noqa: RUF071 - these are no paths
     if len(ordered) < 2:
         return re.escape(shared)
     branches = itertools.groupby((name[len(shared) :] for name in ordered), lambda rest: rest[:1])
-    return f"{re.escape(shared)}(?:{'|'.join(_one_of(rests) for _, rests in branches)})"
+    initials: dict[str, str] = {}
+    for initial, rests in branches:
+        if initial:
+            ending = _one_of(rest[1:] for rest in rests)
+            initials[ending] = initials.get(ending, "") + re.escape(initial)
+    options = [f"[{some}]{ending}" for ending, some in initials.items()]
+    return f"{re.escape(shared)}(?:{'|'.join(options)}{'|' if shared in ordered else ''})"

@@ -13,26 +13,22 @@ The schema is the constant `kinds`, with a row for each distinct type. A piece h
 from __future__ import annotations
 
 import json
-from collections import Counter
 from collections.abc import Callable, Mapping
 
 from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
+from sluicemq.spark.payloads.fields import NO_FIELD, SPELLING, find_field, has_any, spellings, with_names
 from sluicemq.spark.payloads.kinds import children, depth, is_variant, map_scalars, parsed_as, walk
 from sluicemq.spark.payloads.plain import STRING
 from sluicemq.spark.payloads.scalars import convert_scalar, rejection
-from sluicemq.spark.payloads.sql import ERRORS, let, literal, parse, struct, typed_let
+from sluicemq.spark.payloads.sql import ERRORS, NO_TEXT, constant, let, literal, parse, struct, typed_let
 
-_KINDS = (
-    "array<struct<reason string, element int,"
-    " fields array<struct<name string, lowered string, any_case boolean, json string, kind int>>>>"
-)
+_KINDS = f"array<struct<reason string, element int, fields array<struct<{SPELLING}, json string, kind int>>>>"
 _PIECES = "array<struct<json string, kind int, path string, text string>>"
 _CHECKED = T.StructType().add(
     "pieces", T.ArrayType(T.StructType().add("json", "string").add("error", ERRORS.elementType))
 )
 _ELEMENT, _COMMA = "kinds[piece.kind].element", "IF(place = 0, '', ',')"
-_NO_TEXT = "CAST(NULL AS string)"
 _STRUCT, _REJECTED = "{\n", "null\t"
 """White space tells a struct from a map, and a rejected value from a missing one. In strings it is escaped."""
 _UNUSABLE_STRUCT = (
@@ -45,7 +41,7 @@ _Rows = Mapping[T.DataType, int]
 def parse_rewritten(text: str, kind: T.DataType, zone: str | None) -> str:
     """A struct of the parsed `data` and its `errors`. A rejected value is null, and so is a struct with no other."""
     rows = {one: number for number, one in enumerate(dict.fromkeys(walk(kind)))}
-    table = [*(_describe(one, rows) for one in rows), {"reason": "no field of the schema"}]
+    table = [*(_describe(one, rows) for one in rows), {"reason": NO_FIELD}]
     rounds = f"array_repeat(0, {depth(kind)})"
     whole = _piece("''", "0", text=text)
     split = f"(pieces, _) -> flatten(transform(pieces, piece -> {_split(rows)}))"
@@ -57,31 +53,24 @@ def parse_rewritten(text: str, kind: T.DataType, zone: str | None) -> str:
     finish = f"pieces -> {typed_let('checked', _CHECKED, checked, result)}"
     # The cast makes every field nullable, as it is in later rounds.
     loop = f"aggregate({rounds}, CAST(array({whole}) AS {_PIECES}), {split}, {finish})"
-    return let("kinds", f"from_json({literal(json.dumps(table))}, '{_KINDS}')", loop)
+    return let("kinds", constant(table, _KINDS), loop)
 
 
 def _describe(kind: T.DataType, rows: _Rows) -> dict[str, object]:
     """A row of `kinds`."""
-    if not children(kind):
-        return {"reason": rejection(kind)}
-    reason = f"not exactly one JSON {'array' if isinstance(kind, T.ArrayType) else 'object'}"
-    if not isinstance(kind, T.StructType):
-        return {"reason": reason, "element": rows[children(kind)[0]]}
-    spellings = Counter(map(str.lower, kind.names))
-    fields = [
-        {
-            "name": field.name,
-            "lowered": field.name.lower(),
-            "any_case": spellings[field.name.lower()] == 1,
-            "json": f"{',' if number else ''}{json.dumps(field.name)}:",
-            "kind": rows[field.dataType],
-        }
-        for number, field in enumerate(kind.fields)
-    ]
-    return {"reason": reason, "fields": fields}
+    row: dict[str, object] = {"reason": rejection(kind)}
+    if isinstance(kind, T.StructType):
+        row["fields"] = [
+            spelling
+            | {"json": f"{',' if place else ''}{json.dumps(field.name)}:", "kind": rows[field.dataType]}
+            for place, (field, spelling) in enumerate(zip(kind.fields, spellings(kind), strict=True))
+        ]
+    elif children(kind):
+        row["element"] = rows[children(kind)[0]]
+    return row
 
 
-def _piece(before: str, kind: str = "CAST(NULL AS int)", path: str = _NO_TEXT, text: str = _NO_TEXT) -> str:
+def _piece(before: str, kind: str = "CAST(NULL AS int)", path: str = NO_TEXT, text: str = NO_TEXT) -> str:
     return struct(json=before, kind=kind, path=path, text=text)
 
 
@@ -96,20 +85,13 @@ def _split(rows: _Rows) -> str:
 
 
 def _split_struct(rows: _Rows) -> str:
-    # Reversed, so that the last of a repeated key is found.
-    names = "reverse(map_keys(parts))"
-    keys = struct(exact=names, lowered=f"transform({names}, name -> lower(name))")
-    place = (
-        "CASE WHEN array_contains(names.exact, field.name) OR NOT field.any_case"
-        " THEN array_position(names.exact, field.name) ELSE array_position(names.lowered, field.lowered) END"
-    )
-    text = _part(rows, "field.kind", f"get(map_values({{}}), size(parts) - CAST({place} AS int))")
+    text = _part(rows, "field.kind", find_field("field", "{}"))
     field = _piece("field.json", "field.kind", "concat_ws('.', piece.path, field.name)", text)
     pieces = _enclose(_STRUCT, f"transform(kinds[piece.kind].fields, field -> {field})", "}")
-    is_foreign = "piece.path IS NULL AND NOT arrays_overlap(names.lowered, kinds[0].fields.lowered)"
+    is_foreign = f"piece.path IS NULL AND parts IS NOT NULL AND NOT {has_any('kinds[0].fields.lowered')}"
     foreign = _piece("''", str(len(rows)), text="''")
     either = f"CASE WHEN {is_foreign} THEN array({foreign}) WHEN parts IS NOT NULL THEN {pieces} END"
-    return _with_parts(rows, _object_of, let("names", keys, either))
+    return _with_parts(rows, _object_of, with_names(either))
 
 
 def _split_array(rows: _Rows) -> str:
@@ -132,8 +114,9 @@ def _object_of(kind: T.DataType) -> T.DataType:
 def _with_parts(rows: _Rows, container: Callable[[T.DataType], T.DataType], body: str) -> str:
     """`body` with the `parts` of `piece` as texts and, because those do not tell `1` from `"1"`, as `variants`."""
     for variant in filter(is_variant, rows):
-        body = let("variants", parse("piece.text", container(variant)), body)
-    return let("parts", parse("piece.text", container(T.StringType())), body)
+        body = typed_let("variants", container(variant), parse("piece.text", container(variant)), body)
+    texts = container(T.StringType())
+    return typed_let("parts", texts, parse("piece.text", texts), body)
 
 
 def _part(rows: _Rows, kind: str, lookup: str) -> str:
@@ -161,7 +144,9 @@ def _check(rows: _Rows, zone: str | None) -> str:
     )
     error = struct(field="coalesce(piece.path, '')", reason="kinds[piece.kind].reason")
     written = f"piece.json || coalesce(json, {literal(_REJECTED)})"
-    return let("json", value, struct(json=written, error=f"CASE WHEN json IS NULL THEN {error} END"))
+    return typed_let(
+        "json", T.StringType(), value, struct(json=written, error=f"CASE WHEN json IS NULL THEN {error} END")
+    )
 
 
 def _to_json(scalar: T.DataType, zone: str | None) -> str:

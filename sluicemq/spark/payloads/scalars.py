@@ -24,6 +24,9 @@ _REJECTIONS = {
     "date": "not a date",
     "timestamp_ntz": "not a date",
     "binary": "not Base64",
+    "array": "not exactly one JSON array",
+    "map": "not exactly one JSON object",
+    "struct": "not exactly one JSON object",
     "variant": "not exactly one JSON value",
 }
 
@@ -54,7 +57,7 @@ def rejection(kind: T.DataType) -> str:
     name = kind.simpleString()
     if isinstance(kind, T.NumericType):
         return f"not a number of type {name}"
-    return _REJECTIONS.get(name, f"not of type {name}")
+    return _REJECTIONS.get(kind.typeName(), f"not of type {name}")
 
 
 def _ends_in_digit(text: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 
 from pyspark.sql import types as T  # noqa: N812 - the conventional alias
@@ -10,6 +11,12 @@ from sluicemq.spark.payloads.kinds import ddl
 
 ERRORS = T.ArrayType(T.StructType().add("field", T.StringType()).add("reason", T.StringType()))
 NO_ERRORS = f"CAST(array() AS {ERRORS.simpleString()})"
+NO_TEXT = "CAST(NULL AS string)"
+
+
+def result_type(kind: T.DataType) -> T.StructType:
+    """A struct of `data` and `errors`."""
+    return T.StructType().add("data", kind).add("errors", ERRORS)
 
 
 def literal(text: str) -> str:
@@ -18,19 +25,24 @@ def literal(text: str) -> str:
     return f"'{text}'" if is_safe else f"CAST(X'{text.encode().hex()}' AS STRING)"
 
 
+def constant(value: object, container: str) -> str:
+    """A list or dictionary as a constant of this type. It is one expression, whatever its size."""
+    return f"from_json({literal(json.dumps(value))}, {literal(container)})"
+
+
 def struct(**fields: str) -> str:
     """A struct of these expressions."""
     return "named_struct({})".format(", ".join(f"'{name}', {value}" for name, value in fields.items()))
 
 
 def error(field: str, reason: str) -> str:
-    """An array with one error. `reason` is an expression."""
-    return f"array({struct(field=literal(field), reason=reason)})"
+    """An array with one error, from two expressions."""
+    return f"array({struct(field=field, reason=reason)})"
 
 
-def null(container: str) -> str:
+def null(kind: str) -> str:
     """A null of this type. In a cast, Spark would take a field's name such as `${x}` for a variable."""
-    return f"from_json(CAST(NULL AS string), {literal(container)})"
+    return f"from_json({NO_TEXT}, {literal(kind)})" if "${" in kind else f"CAST(NULL AS {kind})"
 
 
 def let(name: str, value: str, body: str) -> str:
@@ -41,7 +53,7 @@ def let(name: str, value: str, body: str) -> str:
     return f"aggregate(array(), {value}, (same, _) -> same, {name} -> {body})"
 
 
-def typed_let(name: str, kind: T.StructType, value: str, body: str) -> str:
+def typed_let(name: str, kind: T.DataType, value: str, body: str) -> str:
     """Like `let`, for a value of this type, whose fields get the type's names at any depth.
 
     Spark's analyzer then resolves `value` and `body` in the same passes, instead of one after the other.
