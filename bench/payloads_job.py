@@ -1,6 +1,6 @@
 """A Spark job that converts backlogs of payloads with `sluicemq.spark` and with Spark's `from_json`, in turn.
 
-Run by spark-submit (bench.benches.payloads); arguments: bootstrap, a folder, the file for the result, the number of
+Run by spark-submit (bench.benches.payloads); arguments: bootstrap, the file for the result, the number of
 rounds, and the Kafka topic prefix of the Sparkplug B messages.
 """
 
@@ -20,7 +20,8 @@ import sluicemq.spark as mqtt
 from bench.replay_job import timed
 from contracts.kafka_topics import KafkaTopics
 
-PEER, OTHER_CASE, SPARKPLUG = "from_json", "flat, names in another letter case", "Sparkplug B"
+PEER, SPARKPLUG = "from_json", "Sparkplug B"
+OTHER_CASE, QUOTED = "flat, names in another letter case", "flat, quoted numbers and ON"
 CASES = {
     "flat": "flat",
     "nested (LoRaWAN)": "nested",
@@ -28,9 +29,19 @@ CASES = {
     "200 nested tags (OPC UA)": "tags",
     "200 nested tags, one message": "single",
     OTHER_CASE: "cased",
+    QUOTED: "quoted",
 }
 """The Kafka topic prefix of each case's backlog."""
 _FLAT = "time timestamp, celsius double, humidity double, battery int, state string"
+_SCHEMAS = {
+    "flat": (_FLAT, _FLAT),
+    "cased": (_FLAT.upper(), _FLAT),
+    "quoted": (
+        _FLAT.replace("string", "boolean"),
+        "time timestamp, celsius string, humidity string, battery string, state string",
+    ),
+}
+"""Ours, and one with which the peer reads the same fields. The other backlogs' schemas are inferred."""
 
 
 def _seconds(build: Callable[[], DataFrame]) -> float:
@@ -43,7 +54,7 @@ def _fail_if(flagged: str) -> Column:
     return F.expr(f"IF({flagged}, raise_error('a valid payload was flagged'), 0)")
 
 
-def main(bootstrap: str, _folder: str, output: str, rounds: str, sparkplug_prefix: str) -> None:
+def main(bootstrap: str, output: str, rounds: str, sparkplug_prefix: str) -> None:
     """Time each conversion, from the call that builds its plan; the first round is a warm-up."""
     spark = mqtt.session("sluicemq-bench")
     spark.sparkContext.setLogLevel("ERROR")
@@ -63,15 +74,18 @@ def main(bootstrap: str, _folder: str, output: str, rounds: str, sparkplug_prefi
 
     reads: dict[str, Callable[[], DataFrame]] = {SPARKPLUG: sparkplug}
     for name, prefix in CASES.items():
-        schema = (
-            _FLAT
-            if prefix in ("flat", "cased")
-            else mqtt.infer_schema(spark, samples=50, kafka=bootstrap, topic_prefix=prefix)
-        )
-        reads[f"{PEER} {prefix}"] = partial(peer, prefix, schema)
-        reads[name] = partial(typed, prefix, schema.upper() if name == OTHER_CASE else schema)
-    seconds = [{name: _seconds(build) for name, build in reads.items()} for _ in range(int(rounds) + 1)]
-    Path(output).write_text(json.dumps({name: [one[name] for one in seconds[1:]] for name in reads}))
+        if prefix in _SCHEMAS:
+            ours, theirs = _SCHEMAS[prefix]
+        else:
+            ours = theirs = mqtt.infer_schema(spark, samples=50, kafka=bootstrap, topic_prefix=prefix)
+        reads[f"{PEER} {prefix}"] = partial(peer, prefix, theirs)
+        reads[name] = partial(typed, prefix, ours)
+    seconds: dict[str, list[float]] = {name: [] for name in reads}
+    for number in range(int(rounds) + 1):
+        for name, build in reads.items():
+            seconds[name].append(_seconds(build))
+            sys.stderr.write(f"round {number}, {name}: {seconds[name][-1]:.2f} s\n")
+    Path(output).write_text(json.dumps({name: some[1:] for name, some in seconds.items()}))
     spark.stop()
 
 

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
+from pathlib import Path
 
 from admin.kafka_topics import topic_administration
 from admin.stack.kafka import running_kafka
-from bench import payloads_job
-from bench.benches.router import run_spark
+from admin.stack.spark_submit import submit_command, submit_environment
 from bench.devices import Message, SparkplugNode, lorawan_uplink, opc_ua_message
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, at_most
-from bench.payloads_job import CASES, OTHER_CASE, PEER, SPARKPLUG
+from bench.payloads_job import CASES, OTHER_CASE, PEER, QUOTED, SPARKPLUG
 from bench.stacks import PARTITIONS
 from bench.statistics import median
 from contracts.kafka_topics import KafkaTopics
@@ -26,6 +28,8 @@ _GOAL = 2
 """The most time, as a multiple of the peer's."""
 _METRICS, _NODES = 10, 100
 _FIRST = 1_780_000_000
+_SETTINGS = {"spark.master": "local[*]", "spark.driver.memory": "2g", "spark.driver.host": "127.0.0.1"}
+_SECONDS_PER_ROUND = 600
 
 _Message = tuple[str, bytes, str]
 """Topic, payload and ordering key."""
@@ -37,8 +41,9 @@ def measure_payloads(environment: Environment) -> Result:
     million = environment.million
     metrics = million // 2
     backlogs: dict[str, tuple[_Device, int]] = {
-        "flat": (_reading, million // 4),
-        "cased": (_reading, million // 20),
+        "flat": (_reading, million),
+        "cased": (_reading, million // 10),
+        "quoted": (_quoted_reading, million // 10),
         "nested": (lorawan_uplink, million // 20),
         "wide": (_registers, million // 80),
         "tags": (opc_ua_message, million // 400),
@@ -53,18 +58,37 @@ def measure_payloads(environment: Environment) -> Result:
             _write(broker.bootstrap, prefix, _messages(device, count))
         _write(broker.bootstrap, "sparkplug", _sparkplug(metrics // _METRICS))
         environment.notify("reading")
-        arguments = [str(environment.rounds), "sparkplug"]
-        result.details = run_spark(folder, broker.bootstrap, payloads_job.__file__, arguments)
+        result.details = _run_job(folder, broker.bootstrap, environment.rounds)
     ratios = {}
     for name, prefix in CASES.items():
-        ours, peer = median(result.details[name]), median(result.details[f"{PEER} {prefix}"])
-        goal, ratios[name] = None if name == OTHER_CASE else at_most(_GOAL * peer), ours / peer
-        result.figures.append(
-            Figure(name, ours, "s", goal, {PEER: peer}, f"messages: {backlogs[prefix][1]:,}")
-        )
-    result.figures.append(Figure(SPARKPLUG, metrics / median(result.details[SPARKPLUG]), "metrics/s"))
+        ours, peer = result.details[name], result.details[f"{PEER} {prefix}"]
+        rounds = [one / other for one, other in zip(ours, peer, strict=True)]
+        ratios[name] = median(ours) / median(peer)
+        goal = None if name in (OTHER_CASE, QUOTED) else at_most(_GOAL * median(peer))
+        note = f"messages: {backlogs[prefix][1]:,}; ratio by round: {min(rounds):.2f} to {max(rounds):.2f}"
+        result.figures.append(Figure(name, median(ours), "s", goal, {PEER: median(peer)}, note))
+    rates = [metrics / seconds for seconds in result.details[SPARKPLUG]]
+    note = f"by round: {min(rates):,.0f} to {max(rates):,.0f}"
+    result.figures.append(Figure(SPARKPLUG, median(rates), "metrics/s", note=note))
     result.plots = [Bars(result.title, f"time, as a multiple of {PEER}'s", ratios, _GOAL)]
     return result
+
+
+def _run_job(folder: Path, bootstrap: str, rounds: int) -> dict[str, list[float]]:
+    """Each read's seconds by round. As for a user's job, the JVM lacks the router's limits on its compiler and heap."""
+    output, log = folder / "measured.json", folder / "spark.log"
+    command = submit_command("bench", folder / "scratch", _SETTINGS, "payloads_job.py")
+    with log.open("wb") as sink:
+        done = subprocess.run(
+            [*command, bootstrap, str(output), str(rounds), "sparkplug"],
+            stdout=sink,
+            stderr=subprocess.STDOUT,
+            env=os.environ | submit_environment() | {"PYTHONPATH": str(Path(__file__).parents[2])},
+            timeout=_SECONDS_PER_ROUND * (rounds + 1),
+        )
+    if done.returncode:
+        raise RuntimeError(f"the Spark job failed: {log.read_text()[-2_000:]}")
+    return dict(json.loads(output.read_text()))
 
 
 def _messages(device: _Device, count: int) -> Iterator[_Message]:
@@ -83,6 +107,12 @@ def _reading(number: int, at: datetime) -> Message:
         "linkquality": number % 256,
     }
     return f"sensors/{number % 1_000}/state", json.dumps(reading, separators=(",", ":")).encode()
+
+
+def _quoted_reading(number: int, at: datetime) -> Message:
+    topic, payload = _reading(number, at)
+    texts = json.loads(payload, parse_int=str, parse_float=str)
+    return topic, json.dumps(texts, separators=(",", ":")).encode()
 
 
 def _registers(number: int, at: datetime) -> Message:
