@@ -33,7 +33,9 @@ def test_the_library_works_on(version, api, pytestconfig):
     # Older versions of PySpark use what Python and pandas have since deprecated.
     options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore", "--suite=integration"]
     # Through Connect the same SQL reaches the same parser, so the deepest schemas and the UDF are enough.
-    selection = ["-k", "not test_payloads.py or any_depth or inflated"] if api == "connect" else []
+    selection = (
+        ["-k", "not test_payloads.py or (any_depth and large) or inflated"] if api == "connect" else []
+    )
     done = subprocess.run(
         [sys.executable, "-m", "pytest", *options, *selection, Path(__file__).parent],
         cwd=pytestconfig.rootpath,
