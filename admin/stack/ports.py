@@ -7,6 +7,8 @@ import itertools
 import os
 import random
 import socket
+import threading
+from collections.abc import Iterator
 
 from admin.errors import UsageError
 
@@ -15,14 +17,35 @@ LOOPBACK = "127.0.0.1"
 
 # Below the ephemeral range, so that an outgoing connection cannot take a port before its server binds it.
 _POOL = range(20_000, 32_000)
-# Shuffled, so that processes rarely choose the same port. Shared, because a stack chooses all ports before it listens.
-_candidates = itertools.cycle(random.sample(_POOL, len(_POOL)))  # nosec B311
+_SLICES = 120
+
+
+def _claimed_ports() -> Iterator[int]:
+    """Yield the ports of one slice of the pool after another, skipping the slices of other processes.
+
+    A chosen port looks free until its component has started, and again while it restarts. So a process claims a slice
+    by binding a UDP socket to the slice's first port.
+    """
+    for index in random.sample(range(_SLICES), _SLICES):  # nosec B311
+        ports = _POOL[index::_SLICES]
+        with socket.socket(type=socket.SOCK_DGRAM) as claim:
+            try:
+                claim.bind((LOOPBACK, ports[0]))
+            except OSError:
+                continue
+            claim.detach()  # It stays open until the process exits.
+        yield from random.sample(ports, len(ports))  # nosec B311
+
+
+_candidates = itertools.cycle(_claimed_ports())
+_choosing = threading.Lock()
 
 
 def free_ports(count: int) -> list[int]:
     """Return `count` free TCP ports on the loopback address. No port repeats until the whole pool is used."""
-    one_round = itertools.islice(_candidates, len(_POOL))
-    return list(itertools.islice(filter(_is_free, one_round), count))
+    with _choosing:
+        one_round = itertools.islice(_candidates, len(_POOL))
+        return list(itertools.islice(filter(_is_free, one_round), count))
 
 
 def _is_free(port: int) -> bool:

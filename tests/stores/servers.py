@@ -19,6 +19,8 @@ import pymysql
 import pytest
 import redis
 
+from admin.stack.ports import free_ports
+
 PASSWORD = "s3cret-pw"
 _TIMEOUT = 120.0
 _numbers = itertools.count(1)
@@ -280,6 +282,4 @@ def eventually(holds: Callable[[], bool]) -> None:
 
 def free_port() -> int:
     """A free local port."""
-    with socket.socket() as found:
-        found.bind(("127.0.0.1", 0))
-        return int(found.getsockname()[1])
+    return free_ports(1)[0]

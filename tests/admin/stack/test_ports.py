@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+import sys
 
 import pytest
 
@@ -21,6 +23,13 @@ def test_separate_calls_do_not_repeat_a_port():
     """A stack chooses all its ports before any component listens."""
     ports = [free_ports(1)[0] for _ in range(1_000)]
     assert len(set(ports)) == len(ports)
+
+
+def test_another_process_leaves_chosen_ports_alone():
+    ours = free_ports(500)
+    program = "from admin.stack.ports import free_ports; print(*free_ports(500))"
+    theirs = set(map(int, subprocess.check_output([sys.executable, "-c", program]).split()))
+    assert len(theirs.difference(ours)) == 500
 
 
 def test_port_in_use() -> None:
