@@ -6,6 +6,7 @@ import sys
 from collections import Counter
 
 import pytest
+import yaml
 
 from bench.certificates import write_certificates
 from tests.containers.control_plane import ControlPlane
@@ -134,7 +135,7 @@ def test_a_router_replaces_killed_executors_and_survives_its_own_kill(cluster, k
 
     driver.kill()
     driver = kubelet.start("router-0")
-    third = new_executors(cluster, driver, known=second)
+    third = new_executors(cluster, driver, known=first | second)
     assert slots_of(third) == [6, 6]
     # Each name conflict counts as a failed executor, and a few of those end the application.
     prefixes = [{name.rpartition("-")[0] for name in pods} for pods in (second, third)]
@@ -156,6 +157,32 @@ def test_a_drain_cannot_take_from_both_routers(cluster, kubelet):
     executor, *_ = one
     kubelet.report_running(executor, ready=False)
     wait_for("the other router is protected", lambda: not any(may_evict(cluster, name) for name in other))
+
+
+def test_the_drivers_share_a_node_only_if_no_other_is_available(cluster, kubelet):
+    def node_of(name):
+        return wait_for(f"a node for {name}", lambda: cluster.get("pod", name)["spec"].get("nodeName"))
+
+    def replace(name):
+        cluster.kubectl("delete", "pod", name, "--force", "--wait=false")
+        return node_of(name)
+
+    taken = node_of("router-0")
+    [other] = {"node-a", "node-b"} - {taken}
+    executor = yaml.safe_load((MANIFESTS / "executor-template.yaml").read_text())
+    executor["metadata"]["generateName"] = "executor-"
+    executor["metadata"]["labels"]["statefulset.kubernetes.io/pod-name"] = "router-0"
+    executor["spec"]["nodeName"] = other
+    executor["spec"]["containers"][0]["image"] = "sluicemq-spark"
+    for _ in range(2):
+        cluster.kubectl("create", "--filename=-", input=json.dumps(executor))
+    assert replace("router-1") == other
+
+    cluster.kubectl("taint", "node", other, "unavailable:NoSchedule")
+    try:
+        assert replace("router-1") == taken
+    finally:
+        cluster.kubectl("taint", "node", other, "unavailable-")
 
 
 def test_the_documented_cluster_mode_gets_executors(cluster, kubelet):

@@ -74,6 +74,17 @@ spec:
       serviceAccountName: router
       # A router waits up to 60 s for the other to take over.
       terminationGracePeriodSeconds: 75
+      # A lost node's driver is not replaced until its pod is deleted, so the two share a node only if no other is
+      # available. The anti-affinity alone counts pods, and would prefer a driver's node to that of two executors.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app: router
+              spark-role: driver
       # Avoid the nodes of the other router's driver and executors.
       affinity:
         podAntiAffinity:
