@@ -159,7 +159,8 @@ def test_a_drain_cannot_take_from_both_routers(cluster, kubelet):
     wait_for("the other router is protected", lambda: not any(may_evict(cluster, name) for name in other))
 
 
-def test_the_drivers_share_a_node_only_if_no_other_is_available(cluster, kubelet):
+@pytest.mark.usefixtures("kubelet")
+def test_the_drivers_share_a_node_only_if_no_other_is_available(cluster):
     def node_of(name):
         return wait_for(f"a node for {name}", lambda: cluster.get("pod", name)["spec"].get("nodeName"))
 
