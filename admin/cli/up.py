@@ -259,7 +259,7 @@ def announce_console(administration: Administration, *, is_own: bool) -> None:
         administration: The console's URL and database.
         is_own: Whether the stack created the database. Other URLs may contain a password and are not printed.
     """
-    notify(f"The web console is at {administration.url}/")
+    notify(f"The web console is starting at {administration.url}/")
     if administration.has_users:
         return
     setting = f"SLUICEMQ_DATABASE={administration.database} " if is_own else ""
