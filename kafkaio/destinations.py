@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from confluent_kafka import KafkaException
 
@@ -18,9 +19,16 @@ from sluicemq.kafka.errors import KafkaIOError
 log = logging.getLogger(__name__)
 
 _TRUSTED = 30.0  # seconds for which a lookup counts while the listing lacks the topic
+_REMEMBERED = 600.0  # seconds for which it still counts if Kafka does not answer the next
 _LOOKUP = 1.0  # seconds; the caller's batch waits for it
+_LEADERLESS_LOOKUP = 5.0  # the same if the listing has no leader: a write there would wait far longer
 _ELECTION = 1.0  # seconds that a topic may be without a leader before it counts as unavailable
 _CREATE = 5.0  # seconds for creating a topic
+
+
+class _Checked(NamedTuple):
+    at: float
+    is_available: bool
 
 
 class Destinations:
@@ -28,8 +36,8 @@ class Destinations:
 
     def __init__(self, kafka: Kafka, cache: TopicCache) -> None:
         self._kafka, self._cache, self._clients = kafka, cache, shared_clients(kafka)
-        self._checked: dict[str, tuple[float, bool]] = {}
-        """The topics that the listing does not show as usable: when each was checked, and whether it was available."""
+        self._checked: dict[str, _Checked] = {}
+        """The topics that the listing does not show as usable."""
         self._create_at = 0.0
 
     def unavailable(self, topics: Iterable[KafkaTopic]) -> set[str]:
@@ -47,29 +55,32 @@ class Destinations:
         if not doubtful:
             return set()
         now = time.monotonic()
-        checked = {name: one for name, one in self._checked.copy().items() if now - one[0] < _TRUSTED}
-        if unchecked := [topic for name, topic in doubtful.items() if name not in checked]:
-            unavailable = self._check(unchecked)
-            checked |= {topic.name: (now, topic.name not in unavailable) for topic in unchecked}
-        self._checked = checked
-        return {name for name in doubtful if not checked[name][1]}
+        known = self._checked.copy()
+        for name in [name for name, one in known.items() if now - one.at > _REMEMBERED]:
+            del known[name]
+            self._checked.pop(name, None)
+        unavailable = {name for name in doubtful if name in known and not known[name].is_available}
+        if due := {name for name in doubtful if name not in known or now - known[name].at >= _TRUSTED}:
+            try:
+                unavailable = (unavailable - due) | self._check([doubtful[name] for name in sorted(due)])
+            except KafkaException as error:  # says nothing about any one topic, so each keeps its last result
+                log.debug("Cannot look up destination topics: %s", error)
+            self._checked.update({name: _Checked(now, name not in unavailable) for name in due})
+        return unavailable
 
-    def _check(self, topics: list[KafkaTopic]) -> dict[str, str]:
-        """The unavailable ones, with the reason. The listing may only be older than a topic or an election."""
-        try:
-            if problems := self._problems(topics):
-                time.sleep(_ELECTION)
-                problems = self._problems([topic for topic in topics if topic.name in problems])
-        except KafkaException as error:  # says nothing about any one topic
-            log.debug("Cannot look up destination topics: %s", error)
-            return {}
+    def _check(self, topics: list[KafkaTopic]) -> set[str]:
+        """The unavailable ones. The listing may only be older than a topic or an election."""
+        if problems := self._problems(topics):
+            time.sleep(_ELECTION)
+            problems = self._problems([topic for topic in topics if topic.name in problems])
         for name, problem in problems.items():
             log.warning("Kafka topic %s is unavailable; serving the others: %s", name, problem)
-        return problems
+        return set(problems)
 
     def _problems(self, topics: list[KafkaTopic]) -> dict[str, str]:
         only = topics[0].name if len(topics) == 1 else None
-        found = self._clients.topics(only, self._clients.round_trip.limit(_LOOKUP))
+        seconds = _LEADERLESS_LOOKUP if any(one.name in self._cache.names for one in topics) else _LOOKUP
+        found = self._clients.topics(only, self._clients.round_trip.limit(seconds))
         errors = {one.name: problem_of(found[one.name]) if one.name in found else MISSING for one in topics}
         missing = [one for one in topics if (error := errors[one.name]) and error.code() == MISSING.code()]
         if missing and time.monotonic() >= self._create_at:

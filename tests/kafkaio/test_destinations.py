@@ -4,7 +4,7 @@ from contextlib import closing
 from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import KafkaError
+from confluent_kafka import KafkaError, KafkaException
 
 from contracts.kafka_topics import KafkaTopic
 from kafkaio import destinations as module
@@ -19,7 +19,7 @@ GOOD, BAD = TOPICS = [KafkaTopic(name, 1, {}) for name in ("good", "bad")]
 
 @pytest.fixture
 def brokers(monkeypatch):
-    for name, seconds in {"_ELECTION": 0.0, "_LOOKUP": 60.0}.items():
+    for name, seconds in {"_ELECTION": 0.0, "_LOOKUP": 60.0, "_LEADERLESS_LOOKUP": 60.0}.items():
         monkeypatch.setattr(module, name, seconds)
     with closing(MockCluster()) as cluster:
         for topic in TOPICS:
@@ -62,6 +62,53 @@ def test_no_number_of_listed_topics_costs_a_request_and_an_unavailable_one_is_ch
     assert destinations.unavailable(TOPICS) == {"bad"}
     monkeypatch.setattr(clients, "topics", Mock(side_effect=AssertionError))
     assert destinations.unavailable([*many, *TOPICS]) == {"bad"}
+
+
+@pytest.fixture
+def leaderless(brokers):
+    """Destinations whose listing has no leader for BAD."""
+    brokers.elect("bad", -1)
+    cache = TopicCache(brokers.bootstrap)
+    cache.refresh()
+    return Destinations(brokers.bootstrap, cache)
+
+
+def test_an_unanswered_lookup_does_not_make_a_topic_available_again(brokers, leaderless, monkeypatch):
+    monkeypatch.setattr(module, "_TRUSTED", 0.0)
+    assert leaderless.unavailable(TOPICS) == {"bad"}
+    lookup = Mock(side_effect=KafkaException(KafkaError(KafkaError._TIMED_OUT)))
+    monkeypatch.setattr(shared_clients(brokers.bootstrap), "topics", lookup)
+    assert leaderless.unavailable(TOPICS) == {"bad"}
+    assert lookup.called
+
+
+def test_a_slow_lookup_confirms_that_a_topic_has_no_leader(brokers, leaderless, monkeypatch):
+    clients = shared_clients(brokers.bootstrap)
+    listing = clients.topics(None, 60)
+
+    def answer_after_three_seconds(_only, seconds):
+        if seconds < 3:
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        return listing
+
+    monkeypatch.setattr(module, "_LOOKUP", 1.0)
+    monkeypatch.setattr(clients, "topics", answer_after_three_seconds)
+    assert leaderless.unavailable(TOPICS) == {"bad"}
+
+
+def test_overlapping_callers_keep_each_others_results(brokers, leaderless, monkeypatch):
+    clients = shared_clients(brokers.bootstrap)
+    listing = clients.topics(None, 60)
+
+    def answer(only, _seconds):
+        if only == "new":
+            assert leaderless.unavailable([BAD]) == {"bad"}
+        return listing | {"new": listing["good"]}
+
+    monkeypatch.setattr(clients, "topics", answer)
+    assert leaderless.unavailable([KafkaTopic("new", 1, {})]) == set()
+    monkeypatch.setattr(clients, "topics", Mock(side_effect=AssertionError))
+    assert leaderless.unavailable([BAD]) == {"bad"}
 
 
 def test_an_outage_of_kafka_is_blamed_on_no_topic(monkeypatch):
