@@ -19,7 +19,7 @@ from sluicemq.kafka.errors import KafkaIOError
 log = logging.getLogger(__name__)
 
 _TRUSTED = 30.0  # seconds for which a lookup counts while the listing lacks the topic
-_REMEMBERED = 600.0  # seconds for which it still counts if Kafka does not answer the next
+_REMEMBERED = 600.0  # seconds without a lookup after which a topic's last result is forgotten
 _LOOKUP = 1.0  # seconds; the caller's batch waits for it
 _LEADERLESS_LOOKUP = 5.0  # the same if the listing has no leader: a write there would wait far longer
 _ELECTION = 1.0  # seconds that a topic may be without a leader before it counts as unavailable

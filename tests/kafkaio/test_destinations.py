@@ -91,7 +91,7 @@ def test_a_slow_lookup_confirms_that_a_topic_has_no_leader(brokers, leaderless, 
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
         return listing
 
-    monkeypatch.setattr(module, "_LOOKUP", 1.0)
+    monkeypatch.undo()  # the real time limits
     monkeypatch.setattr(clients, "topics", answer_after_three_seconds)
     assert leaderless.unavailable(TOPICS) == {"bad"}
 
