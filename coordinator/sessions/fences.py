@@ -33,6 +33,7 @@ class Fences:
         self._kafka, self._topics, self._leases = kafka, topics, leases
         self._round_trip = round_trip(kafka)
         self._due_at: dict[Fence, float] = {}
+        """On a quick Kafka. The round trips are added at each check, because they change meanwhile."""
         self._producer: Producer | None = None
 
     def update(self, contested: Mapping[str, SessionRecord], now: float) -> None:
@@ -43,10 +44,10 @@ class Fences:
             if (session.node, session.boot) not in edges:
                 continue
             fence = Fence(client_id, session.connection)
-            due_at = before.get(fence, now + self._round_trip.limit(RELEASE_TIMEOUT, _RELEASE_ROUND_TRIPS))
-            if due_at <= now:
+            due_at = before.get(fence, now + RELEASE_TIMEOUT)
+            if now - due_at >= self._round_trip.limit(0, _RELEASE_ROUND_TRIPS):
                 self._append(fence, session)
-                due_at = now + self._round_trip.limit(_REPEAT, _RELEASE_ROUND_TRIPS)
+                due_at = now + _REPEAT
             self._due_at[fence] = due_at
 
     def close(self) -> None:

@@ -109,3 +109,17 @@ def test_only_overdue_connections_of_edges_are_fenced(fake, monkeypatch):
     fencing.update({}, 8)
     fencing.update(contested, 60)  # a later takeover has its own timeout
     assert produce.call_count == 2
+
+
+@pytest.mark.parametrize(("first", "later", "is_fenced"), [(9.0, 0.0, True), (0.0, 1.0, False)])
+def test_the_wait_for_a_release_follows_the_round_trip(fake, monkeypatch, first, later, is_fenced):
+    producer, trip = Mock(), RoundTrip(10)
+    monkeypatch.setattr(fences, "new_best_effort_producer", lambda *_: producer)
+    monkeypatch.setattr(fences, "round_trip", lambda _: trip)
+    fake.lease()
+    fencing = fences.Fences("unused", KafkaTopics(), fake.leases)
+    for now, seconds in ((0, first), (2, later)):
+        for _ in range(5):
+            trip.observe(seconds)
+        fencing.update({"client": Mock(node="edge1", boot="e", connection="c")}, now)
+    assert producer.produce.called == is_fenced
