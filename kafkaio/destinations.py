@@ -14,7 +14,7 @@ from kafkaio.shared_clients import shared_clients
 from kafkaio.topic_cache import MISSING, TopicCache, problem_of
 from kafkaio.topics import create_topics
 from sluicemq.kafka.connection import Kafka
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka.errors import KafkaIOError, KafkaNotReadyError
 
 log = logging.getLogger(__name__)
 
@@ -24,6 +24,10 @@ _LOOKUP = 1.0  # seconds; the caller's batch waits for it
 _LEADERLESS_LOOKUP = 5.0  # the same if the listing has no leader: a write there would wait far longer
 _ELECTION = 1.0  # seconds that a topic may be without a leader before it counts as unavailable
 _CREATE = 5.0  # seconds for creating a topic
+
+
+class DestinationLostError(KafkaNotReadyError):
+    """A topic became unavailable during a write to it. A new attempt can avoid it."""
 
 
 class _Checked(NamedTuple):

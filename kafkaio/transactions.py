@@ -5,15 +5,18 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
+from functools import partial
 
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
+from contracts.kafka_topics import KafkaTopic
 from contracts.record_sizes import record_bytes
 from kafkaio.clients import new_transactional_producer
-from kafkaio.producing import OnDelivery, RecordHeaders, flush, produce_blocking
+from kafkaio.destinations import DestinationLostError, Destinations
+from kafkaio.producing import OnDelivery, RecordHeaders
 from kafkaio.record_limits import record_limit
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
 from sluicemq.kafka.connection import Kafka
@@ -27,6 +30,7 @@ TIMEOUT_MS = 30_000
 _BLOCKED = 5.0  # seconds after which an id whose last transaction does not complete counts as blocked
 _OFFSETS = 5.0  # seconds for the group coordinator; a member's session is hardly longer
 _TICK = 0.1  # seconds
+_INITIALIZE = 1.0  # seconds for one call of `init_transactions`
 _ABORT = 2.0  # seconds; if this is too short, the next producer with the same id completes the abort
 
 
@@ -37,6 +41,11 @@ class RecordWriter:
         self._producer, self._kafka = producer, kafka
         self.patience = round_trip(kafka).patience()
         """Seconds for each step that waits for replication."""
+        self._lost: Callable[[], set[str]] = set
+
+    def watch(self, destinations: Destinations, topics: Iterable[KafkaTopic]) -> None:
+        """Raise `DestinationLostError` from any later wait, once one of these topics is unavailable (I11)."""
+        self._lost = partial(destinations.unavailable, list(topics))
 
     def produce(
         self,
@@ -55,24 +64,30 @@ class RecordWriter:
         ):
             log.warning("Dropped a record for %s: it is too large for Kafka", topic)
             return
-        try:
-            self._producer.produce(topic, value, key, partition, on_delivery=on_delivery, headers=headers)  # type: ignore[arg-type] # invariance only
-        except BufferError:
-            self._producer.poll(0)  # delivery reports take up room until they are served
-            produce_blocking(
-                self._producer,
-                topic,
-                value,
-                key,
-                headers=headers,
-                partition=partition,
-                on_delivery=on_delivery,
-                timeout=self.patience,
-            )
+        deadline = None
+        while True:
+            try:
+                self._producer.produce(topic, value, key, partition, on_delivery=on_delivery, headers=headers)  # type: ignore[arg-type] # invariance only
+                return
+            except BufferError:
+                deadline = deadline or time.monotonic() + self.patience
+            self._check_wait(deadline, f"Cannot write to {topic}: the producer's queue stays full")
+            self._producer.poll(_TICK)  # delivery reports take up room until they are served
 
     def flush(self) -> None:
         """Wait for the delivery reports of all records so far; raises `KafkaNotReadyError` on timeout."""
-        flush(self._producer, self.patience)
+        deadline = time.monotonic() + self.patience
+        while left := self._producer.flush(_TICK):
+            self._check_wait(
+                deadline, f"Kafka did not acknowledge {left} records within {self.patience:.0f} s"
+            )
+
+    def _check_wait(self, deadline: float, timeout_message: str) -> None:
+        """Raise unless it is worth waiting longer."""
+        if time.monotonic() >= deadline:
+            raise KafkaNotReadyError(timeout_message)
+        if lost := self._lost():
+            raise DestinationLostError(f"Kafka topic {min(lost)} became unavailable during a write")
 
 
 class Transaction(RecordWriter):
@@ -97,8 +112,8 @@ class Transaction(RecordWriter):
         threading.Thread(target=send, name="send-offsets", daemon=True).start()
         trip, began_at = round_trip(self._kafka), time.monotonic()
         while wait([sent], _TICK).not_done:
-            if time.monotonic() - began_at > trip.limit(_OFFSETS, CONNECT_ROUND_TRIPS):
-                raise KafkaNotReadyError("The group coordinator did not accept the offsets in time")
+            deadline = began_at + trip.limit(_OFFSETS, CONNECT_ROUND_TRIPS)
+            self._check_wait(deadline, "The group coordinator did not accept the offsets in time")
         sent.result()
 
 
@@ -113,6 +128,7 @@ def transaction(producer: Producer, kafka: Kafka) -> Iterator[Transaction]:
     producer.begin_transaction()
     try:
         yield opened
+        opened.flush()  # the commit would do it too, but without watching the destinations
         producer.commit_transaction(opened.patience)
     except BaseException:
         try:
@@ -141,7 +157,7 @@ def fencing_producer(
         timeout_ms: See `TIMEOUT_MS`.
         spare_ids: How many ids `<id>.spare<n>` to fall back on. A transaction that touched an offline partition blocks
             its id until that partition is back (I11). Only safe if every transaction is also fenced by group offsets.
-        is_cancelled: Checked every few seconds while Kafka does not answer.
+        is_cancelled: Checked every second while Kafka does not answer.
 
     Raises:
         KafkaException: Kafka did not answer, or all the ids are blocked.
@@ -153,7 +169,11 @@ def fencing_producer(
             _initialize(producer, round_trip(kafka), is_cancelled)
             return producer
         except KafkaException as error:
-            if error.args[0].code() != KafkaError.CONCURRENT_TRANSACTIONS or spare == spare_ids:
+            if (
+                error.args[0].code() != KafkaError.CONCURRENT_TRANSACTIONS
+                or spare == spare_ids
+                or is_cancelled()
+            ):
                 raise
         log.warning("The last transaction of %s cannot complete; continuing with a spare id", name)
         spare += 1
@@ -161,19 +181,19 @@ def fencing_producer(
 
 
 def _initialize(producer: Producer, trip: RoundTrip, is_cancelled: Callable[[], bool]) -> None:
-    """A call after a timeout continues the first, on the connections that it has opened."""
+    """A call after a timeout continues the first, on the connections that it has opened.
+
+    The calls are short because the limits change: just after a failover, the round trip can be many seconds.
+    """
     began_at = time.monotonic()
     while True:
         try:
-            producer.init_transactions(trip.limit(_BLOCKED, CONNECT_ROUND_TRIPS))
+            producer.init_transactions(_INITIALIZE)
             return
         except KafkaException as error:
-            is_unanswered = (
-                error.args[0].retriable() and error.args[0].code() != KafkaError.CONCURRENT_TRANSACTIONS
-            )
-            if (
-                not is_unanswered
-                or is_cancelled()
-                or time.monotonic() - began_at > trip.patience(CONNECT_ROUND_TRIPS)
-            ):
+            if error.args[0].code() == KafkaError.CONCURRENT_TRANSACTIONS:
+                limit = trip.limit(_BLOCKED, CONNECT_ROUND_TRIPS)
+            else:
+                limit = trip.patience(CONNECT_ROUND_TRIPS)
+            if not error.args[0].retriable() or is_cancelled() or time.monotonic() - began_at >= limit:
                 raise

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
+from itertools import chain
 
 from contracts import session_event
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.link.envelope import wrap
 from contracts.link.leases import Committed, encode_edge
 from coordinator.context import CoordinatorContext
 from coordinator.intake.partition import IntakePartition
 from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.logs import report
+from coordinator.node_topics import node_topic
 from coordinator.publishing.batch_publisher import BatchPublisher
 from kafkaio import TopicPartition
 from kafkaio.groups.role import GroupBatch
@@ -24,7 +27,12 @@ class Commits:
 
     def __init__(self, context: CoordinatorContext, publisher: BatchPublisher) -> None:
         self._topics, self._logs, self._publisher = context.topics, context.logs, publisher
-        self._plain = BatchWriter(context.kafka)
+        self._plain, self._destinations = BatchWriter(context.kafka), context.destinations
+
+    def answer_topics(self, uplink: Uplink) -> list[KafkaTopic]:
+        """The edge's own topics that a transaction writes to."""
+        names = KafkaTopics.events, KafkaTopics.disconnects
+        return [node_topic(self._topics, uplink.node, name) for name in names]
 
     def commit(self, batch: GroupBatch[IntakePartition], decided: Mapping[Source, Effects]) -> None:
         """Raises `KafkaException` or `KafkaNotReadyError` if the outcome is unknown; reload the partitions then."""
@@ -35,8 +43,10 @@ class Commits:
             TopicPartition(self._topics.inbox, number, state.next_offset)
             for number, state in batch.states.items()
         ]
+        answered = [one for one, effects in decided.items() if isinstance(one, Uplink) and effects.can_answer]
 
         def write(transaction: Transaction) -> None:
+            transaction.watch(self._destinations, chain.from_iterable(map(self.answer_topics, answered)))
             # Before the other records: the end of a connection must follow its QoS 2 exchanges.
             self._publisher.write(
                 transaction, [one for effects in decided.values() for one in effects.publishes]

@@ -10,7 +10,6 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing_extensions import override
 
 from contracts.consumer_groups import intake_group
-from contracts.kafka_topics import KafkaTopics
 from contracts.link.leases import EdgeRecord
 from contracts.link.port import InboundMessage, Result
 from contracts.partitioner import partition_of
@@ -21,7 +20,6 @@ from coordinator.intake.peers import Epochs, RemotePeers
 from coordinator.intake.reader import SourceReader
 from coordinator.intake.records import Entry
 from coordinator.intake.sources import Effects, Source, Uplink
-from coordinator.node_topics import node_topic
 from coordinator.publishing.service import PublishingService
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio import KafkaException
@@ -171,10 +169,7 @@ class Intake(GroupRole[IntakePartition]):
         """An uplink's effects before its records; None if it has no part in this batch."""
         now = time.monotonic()
         # An unavailable topic would fail the transaction of all edges (I11). Such an edge waits, for one lease.
-        written = (
-            node_topic(self._topics, uplink.node, name)
-            for name in (KafkaTopics.events, KafkaTopics.disconnects)
-        )
+        written = self._commits.answer_topics(uplink)
         effects = Effects(can_answer=not self._context.destinations.unavailable(written))
         since = uplink.unanswerable_since = None if effects.can_answer else uplink.unanswerable_since or now
         if since is not None and (now - since) * 1_000 < uplink.state.lease_ms and not expires:

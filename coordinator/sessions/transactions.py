@@ -91,6 +91,7 @@ class Transactions:
         self._plain.write(effects)
         responses = [response for effect in effects for response in self._responses(effect)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
+        sent = [response for response in responses if response[0].name not in unavailable]
         # After the tombstones, so that no dispatcher chooses these members any more (shares/commits.py).
         returns = self._releases.returns(effects)
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
@@ -100,15 +101,15 @@ class Transactions:
         delay = time.monotonic() - began_at
 
         def write(transaction: Transaction) -> None:
+            transaction.watch(self._destinations, (topic for topic, _, _ in sent))
             for returned in returns:
                 self._return(transaction, returned)
             for owned, some in decided:
                 for effect in some:
                     if type(effect) is not PublishPresence:
                         self._store(transaction, owned.number, effect)
-            for topic, key, value in responses:
-                if topic.name not in unavailable:
-                    transaction.produce(topic.name, value, key, partition=0)
+            for topic, key, value in sent:
+                transaction.produce(topic.name, value, key, partition=0)
             if prepared is not None:  # last: from here until the commit, later publishes are held back
                 self._wills.write(transaction, prepared)
             if presence:

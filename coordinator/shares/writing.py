@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 
 from contracts import persisted_record, session_event, shared_record
-from contracts.kafka_topics import KafkaTopics
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.persisted_record import EventKind
 from coordinator.node_topics import node_topic
 from coordinator.shares.dispatch import Deliver, Mark, Park, Report, Unpark, Write
@@ -28,7 +28,7 @@ class Records:
         """Those of the nodes whose share downlink is unavailable."""
         return {node for node, topic in self._downlinks(nodes).items() if topic is None}
 
-    def downlinks(self, decided: Decided) -> dict[str, str | None]:
+    def downlinks(self, decided: Decided) -> dict[str, KafkaTopic | None]:
         """The topic of each node that these writes go to; None if it is unavailable. It may wait for Kafka."""
         return self._downlinks(
             write.member.node
@@ -41,7 +41,7 @@ class Records:
         self,
         writer: RecordWriter,
         decided: Decided,
-        downlinks: dict[str, str | None],
+        downlinks: dict[str, KafkaTopic | None],
         on_delivery: OnDelivery | None = None,
         on_queued: Callable[[DispatchedPartition, Deliver], OnDelivery] | None = None,
     ) -> int:
@@ -49,6 +49,7 @@ class Records:
 
         `on_queued` makes the callback of a delivery into a session, and `on_delivery` is that of other messages.
         """
+        writer.watch(self._destinations, filter(None, downlinks.values()))
         dropped, persisted = 0, self.topics.persisted
         for partition, writes in decided:
             number, source, key = partition.number, partition.dispatch.state.source, b"%d" % partition.number
@@ -73,13 +74,13 @@ class Records:
                     headers = shared_record.encode_dispatched(
                         message.headers, source, message.offset, message.group, client_id
                     )
-                writer.produce(topic, message.value, key, headers, -1, on_delivery)
+                writer.produce(topic.name, message.value, key, headers, -1, on_delivery)
         return dropped
 
-    def _downlinks(self, nodes: Iterable[str]) -> dict[str, str | None]:
+    def _downlinks(self, nodes: Iterable[str]) -> dict[str, KafkaTopic | None]:
         topics = {node: node_topic(self.topics, node, KafkaTopics.share_downlink) for node in set(nodes)}
         unavailable = self._destinations.unavailable(topics.values())
-        return {node: None if topic.name in unavailable else topic.name for node, topic in topics.items()}
+        return {node: None if topic.name in unavailable else topic for node, topic in topics.items()}
 
     def _write_other(
         self,

@@ -15,6 +15,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 
 from kafkaio.batches import Batch
 from kafkaio.clients import new_consumer
+from kafkaio.destinations import DestinationLostError
 from kafkaio.groups.members import committed_offsets
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State, Takeover, Write
 from kafkaio.groups.stalls import Stalls
@@ -224,6 +225,9 @@ class Assignment(Generic[State]):
                     write(opened)
                     opened.send_offsets(offsets, sent_as := membership())
                 return
+            except DestinationLostError:
+                self._writers.blocked.add(self._id_of(partition))
+                raise
             except KafkaException as error:
                 if error.args[0].code() != KafkaError.ILLEGAL_GENERATION:
                     raise

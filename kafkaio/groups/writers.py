@@ -31,6 +31,8 @@ class Writers:
 
     def __init__(self, kafka: Kafka, id_of: Callable[[int], str]) -> None:
         self.current: Writer | None = None
+        self.blocked: set[str] = set()
+        """The ids whose last transaction lost a destination. Their next fencing may use a spare."""
         self._kafka, self._id_of = kafka, id_of
         self._lock = threading.Lock()
         self._fencing: dict[str, threading.Lock] = {}
@@ -44,8 +46,9 @@ class Writers:
                 raise CancelledError
             if (current := self.current) is not None and self._id_of(current.partition) == name:
                 return current
-            spare_ids = _SPARE_IDS if may_use_spare else 0
+            spare_ids = _SPARE_IDS if may_use_spare or name in self.blocked else 0
             producer = fencing_producer(self._kafka, name, spare_ids=spare_ids, is_cancelled=cancelled.is_set)
+            self.blocked.discard(name)
             with self._lock:
                 if self.current is None and not cancelled.is_set():
                     self.current = Writer(producer, partition)

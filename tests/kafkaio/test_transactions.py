@@ -7,6 +7,7 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
 from kafkaio import KafkaConnection, transactions
+from kafkaio.destinations import DestinationLostError
 from kafkaio.transactions import fencing_producer, transaction
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
@@ -17,7 +18,7 @@ IMPATIENT = KafkaConnection("unused", timeout_ms=5)
 
 @pytest.fixture
 def producer():
-    return Mock(Producer)
+    return Mock(Producer, **{"flush.return_value": 0})
 
 
 def calls(producer):
@@ -33,7 +34,7 @@ def test_a_block_that_ends_commits(producer):
     with transaction(producer, KAFKA) as opened:
         opened.produce("out", b"value", b"key")
         opened.send_offsets(offsets, "group")
-    assert calls(producer) == ["begin", "produce", "send", "commit"]
+    assert calls(producer) == ["begin", "produce", "send", "flush", "commit"]
     assert producer.send_offsets_to_transaction.call_args.args[:2] == (offsets, "group")
 
 
@@ -72,7 +73,7 @@ def test_offsets_are_waited_for_if_kafka_slows_down_meanwhile(producer, monkeypa
     with transaction(producer, kafka) as opened:
         monkeypatch.setattr(trip, "limit", slow_limit)
         opened.send_offsets([], None)
-    assert calls(producer) == ["begin", "send", "commit"]
+    assert calls(producer) == ["begin", "send", "flush", "commit"]
 
 
 def test_a_full_queue_is_waited_for_and_an_oversize_record_is_dropped(producer, monkeypatch):
@@ -81,7 +82,7 @@ def test_a_full_queue_is_waited_for_and_an_oversize_record_is_dropped(producer, 
     with transaction(producer, KAFKA) as opened:
         opened.produce("out", b"", b"waits")
         opened.produce("out", bytes(4 << 20), b"oversize")
-    assert calls(producer) == ["begin", "produce", "poll", "produce", "commit"]
+    assert calls(producer) == ["begin", "produce", "poll", "produce", "flush", "commit"]
 
 
 def test_a_queue_that_stays_full_aborts(producer):
@@ -89,6 +90,35 @@ def test_a_queue_that_stays_full_aborts(producer):
     with pytest.raises(KafkaNotReadyError, match="stays full"), transaction(producer, IMPATIENT) as opened:
         opened.produce("out", b"", b"")
     assert calls(producer)[-1] == "abort"
+
+
+@pytest.mark.parametrize("step", ["produce", "send_offsets_to_transaction", "flush"])
+def test_every_wait_ends_when_a_destination_is_lost(producer, step):
+    release = threading.Event()
+    stuck = {
+        "produce": BufferError,
+        "send_offsets_to_transaction": lambda *_: release.wait(60),
+        "flush": lambda _: 1,
+    }
+    getattr(producer, step).side_effect = stuck[step]
+
+    def write():
+        with transaction(producer, KAFKA) as opened:
+            opened.watch(Mock(**{"unavailable.side_effect": [set(), {"out"}]}), [])
+            opened.produce("out", b"", b"")
+            opened.send_offsets([], None)
+
+    with pytest.raises(DestinationLostError, match="out"):
+        write()
+    release.set()
+    assert calls(producer)[-1] == "abort"
+
+
+def test_slow_acknowledgements_are_waited_for_while_the_destinations_are_available(producer):
+    producer.flush.side_effect = [2, 1, 0]
+    with transaction(producer, KAFKA) as opened:
+        opened.watch(Mock(unavailable=lambda _: set()), [])
+    assert calls(producer) == ["begin", "flush", "flush", "flush", "commit"]
 
 
 @pytest.mark.parametrize(
@@ -113,3 +143,22 @@ def test_an_unanswered_initialization_continues_on_the_same_producer(producer, m
     producer.init_transactions.side_effect = [unanswered, unanswered, None]
     monkeypatch.setattr(transactions, "new_transactional_producer", Mock(side_effect=[producer]))
     assert fencing_producer(KAFKA, "id") is producer
+
+
+@pytest.mark.parametrize(("later_round_trip", "waited"), [(0.0, 5), (2.0, 45)])
+def test_the_wait_for_a_blocked_id_follows_the_round_trip(producer, monkeypatch, later_round_trip, waited):
+    """Just after a failover, the latest answers have all waited for it."""
+    kafka, clock = KafkaConnection(f"failed over {waited}"), Mock(return_value=0.0)
+    round_trip(kafka).observe(9.0)
+
+    def blocked(seconds):
+        clock.return_value += seconds
+        round_trip(kafka).observe(later_round_trip)
+        raise KafkaException(KafkaError(KafkaError.CONCURRENT_TRANSACTIONS, retriable=True))
+
+    producer.init_transactions.side_effect = blocked
+    monkeypatch.setattr(transactions, "time", Mock(monotonic=clock))
+    monkeypatch.setattr(transactions, "new_transactional_producer", Mock(return_value=producer))
+    with pytest.raises(KafkaException, match="CONCURRENT_TRANSACTIONS"):
+        fencing_producer(kafka, "id")
+    assert clock() == waited

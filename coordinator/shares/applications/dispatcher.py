@@ -15,7 +15,7 @@ from typing_extensions import override
 
 from contracts import shared_record
 from contracts.application_shares import GroupDeduplication, consumer_group, share_target, source_of
-from contracts.kafka_topics import KafkaTopics
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
@@ -96,7 +96,8 @@ class GroupDispatcher(GroupRole[GroupPartition]):
             if not connected:
                 self.worker.stopping.set()  # the next member starts a new dispatcher
                 return
-            members = self._reachable(connected)
+            reachable = self._reachable(connected)
+            members = list(reachable)
             chosen = [
                 Delivery(message, self._strategy.choose(message.origin, members))
                 for partition in partitions
@@ -108,6 +109,7 @@ class GroupDispatcher(GroupRole[GroupPartition]):
             ]
 
             def write(transaction: Transaction) -> None:
+                transaction.watch(self._context.destinations, chain.from_iterable(reachable.values()))
                 for delivery in chosen:
                     self._write(transaction, delivery)
 
@@ -118,8 +120,8 @@ class GroupDispatcher(GroupRole[GroupPartition]):
             partition.unreadable = 0
         self._loop.call_soon_threadsafe(self._count, len(chosen), unreadable)
 
-    def _reachable(self, members: Sequence[Member]) -> list[Member]:
-        """The members whose Kafka topics are available (I11). If there is none, the messages stay where they are."""
+    def _reachable(self, members: Sequence[Member]) -> dict[Member, tuple[KafkaTopic, KafkaTopic]]:
+        """The members whose Kafka topics are available, with those topics (I11). Without one, the messages wait."""
         topics, properties = self._context.topics, self._context.application_properties
         needed = {
             one: (
@@ -129,9 +131,9 @@ class GroupDispatcher(GroupRole[GroupPartition]):
             for one in members
         }
         unavailable = self._context.destinations.unavailable(chain.from_iterable(needed.values()))
-        if reachable := [
-            one for one in members if not any(topic.name in unavailable for topic in needed[one])
-        ]:
+        if reachable := {
+            one: its for one, its in needed.items() if not any(topic.name in unavailable for topic in its)
+        }:
             return reachable
         raise KafkaNotReadyError(f"No member's Kafka topic is available, such as {min(unavailable)}")
 

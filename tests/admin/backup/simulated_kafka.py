@@ -18,6 +18,9 @@ class Partitions:
     def create(self, topic, partitions):
         self.logs.setdefault(topic, [[] for _ in range(partitions)])
 
+    def watch(self, _destinations, _topics):
+        pass
+
     def produce(self, topic, value, key, headers=(), partition=-1, _on_delivery=None):
         if partition < 0:
             partition = partition_of(key, len(self.logs[topic]))

@@ -28,6 +28,7 @@ from kafkaio.ranges import RangeReader
 from kafkaio.shared_clients import shared_clients
 from kafkaio.topic_cache import TopicCache
 from kafkaio.transactions import fencing_producer
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.kafkaio.groups.batches import batch_on
 from tests.kafkaio.mock_cluster import MockCluster
 
@@ -104,6 +105,19 @@ def test_responses_for_unavailable_topics_wait_and_stop_no_others(brokers, commi
     assert read(brokers.bootstrap, healthy, 0)[0] == b"served"
     brokers.elect(offline, 2)
     assert read(brokers.bootstrap, offline, 0)[0] == b"late"
+
+
+def test_a_commit_is_abandoned_when_its_topic_goes_offline_after_the_check(brokers, commit, monkeypatch):
+    offline, begin = TOPICS.session_responses("gw2"), GroupBatch.commit
+
+    def lose_leader(*arguments):
+        brokers.elect(offline, -1)
+        begin(*arguments)
+
+    monkeypatch.setattr(destinations, "_TRUSTED", 0.0)
+    monkeypatch.setattr(GroupBatch, "commit", lose_leader)
+    with pytest.raises(KafkaNotReadyError, match=f"{offline} became unavailable"):
+        commit([Answer("gw2", "late", session_event.Rejected("connection", 0x97))])
 
 
 @pytest.mark.parametrize("age", [0.0, 60.0], ids=["unanswered", "decided too long ago"])

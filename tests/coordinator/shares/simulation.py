@@ -45,6 +45,9 @@ class Writes(list):
         assert partition <= 0
         self.append((topic, value, key, headers, on_delivery))
 
+    def watch(self, _destinations, _topics):
+        pass
+
     def flush(self):
         pass
 
@@ -66,7 +69,7 @@ class Producer:
         world.stall(0.5)
         if world.fails():
             del rest[world.random.randint(0, len(rest)) :]
-            return 1
+            raise KafkaNotReadyError("not acknowledged")
         world.write(rest)
         rest.clear()
         world.late = list(filter(None, world.late))

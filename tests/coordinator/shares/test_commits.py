@@ -146,7 +146,7 @@ def test_a_commit_revalidates_the_chosen_members(
     view.news = [change.get(news, lambda: None)]
     if news == "nothing":
         commit(chosen)
-        assert recorder.said == ["begin", "flush", "offsets [(3, 1)]", "commit"]
+        assert recorder.said == ["begin", "flush", "offsets [(3, 1)]", "flush", "commit"]
         assert recorder.records == [("p.msg.persisted", name.encode()), ("p.msg.shared.state", b"3")]
         return
     with pytest.raises(MembersChangedError):
@@ -163,7 +163,7 @@ def test_a_commit_without_chosen_members_skips_revalidation(
 ) -> None:
     view.groups.put(joined("a", online=False))
     commit(partition.dispatch.plan(view.groups.members))
-    assert recorder.said == ["begin", "offsets [(3, 1)]", "commit"]
+    assert recorder.said == ["begin", "offsets [(3, 1)]", "flush", "commit"]
     assert recorder.records == [
         ("p.msg.shared.state", f"3\0{G}".encode()), ("p.msg.persisted", G.encode()), ("p.msg.shared.state", b"3"),
     ]  # fmt: skip
@@ -203,7 +203,7 @@ def test_positions_are_committed_on_a_timer(plan, commits, batch, recorder, cloc
     commits.check(batch)
     for clock.return_value in (2 * INTERVAL, 4 * INTERVAL):
         commits.commit_if_due(batch)
-    assert recorder.said == ["begin", "offsets [(3, 4)]", "commit"]
+    assert recorder.said == ["begin", "offsets [(3, 4)]", "flush", "commit"]
     assert (partition.committed_offset, partition.reserved) == (4, 4 + RESERVED)
 
 

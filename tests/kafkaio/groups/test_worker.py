@@ -4,6 +4,7 @@ import asyncio
 import threading
 from contextlib import ExitStack, closing
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,6 +12,7 @@ from bench.relay import KafkaRelay
 from contracts.kafka_topics import KafkaTopic
 from kafkaio import TopicPartition
 from kafkaio.clients import new_producer
+from kafkaio.destinations import DestinationLostError
 from kafkaio.groups import members, stalls, worker, writers
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.members import GroupDescriber
@@ -117,6 +119,16 @@ async def test_a_briefly_blocked_id_is_not_bypassed(group, monkeypatch):
     collector = group.join()
     await eventually(lambda: collector.loads, "the load")
     assert allowed[:3] == [False, False, True]
+
+
+async def test_only_an_id_that_lost_a_destination_may_be_bypassed_at_once(group, monkeypatch):
+    fence = Mock(wraps=writers.fencing_producer)
+    monkeypatch.setattr(writers, "fencing_producer", fence)
+    group.create(1)
+    collector = group.join(before_commit=Mock(side_effect=[DestinationLostError, KafkaNotReadyError, None]))
+    group.write(b"value")
+    await eventually(lambda: collector.values == [b"value"], "the third attempt")
+    assert [call.kwargs["spare_ids"] > 0 for call in fence.call_args_list[-2:]] == [True, False]
 
 
 async def test_a_blocked_batch_is_reported_and_rebalances_are_still_served(group, monkeypatch):
