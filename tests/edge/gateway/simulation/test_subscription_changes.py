@@ -77,9 +77,12 @@ async def random_run(seed):
     return found
 
 
-@pytest.mark.parametrize(
-    "seeds", [range(80), (1_095, 1_203), pytest.param(range(80, 1_000), marks=pytest.mark.long)], ids=str
-)
+MORE_SEEDS = [
+    pytest.param(range(first, first + 230), marks=pytest.mark.long) for first in range(80, 1_000, 230)
+]
+
+
+@pytest.mark.parametrize("seeds", [range(80), (1_095, 1_203), *MORE_SEEDS], ids=str)
 def test_nothing_is_lost_repeated_or_reordered(seeds):
     for seed in seeds:
         assert random_run(seed) == [], f"seed {seed}"
