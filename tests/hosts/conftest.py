@@ -77,7 +77,7 @@ def results(_network, request):
 
 
 @pytest.fixture(autouse=True)
-def _machines(results, release):  # noqa: ARG001 - a failed setup needs its journals too
+def _machines(results, release, request):  # noqa: ARG001 - a failed setup needs its journals too
     """The recipe up to the start of the units. It also restores the hosts after a scenario that has failed."""
     if release != releases.CURRENT or not _SET_UP.exists():
         _remove_hosts()
@@ -88,6 +88,10 @@ def _machines(results, release):  # noqa: ARG001 - a failed setup needs its jour
         for host in (recipe.SERVICES, *recipe.MACHINES):
             host.boot()
             recipe.select_release(host, release)
+    failures = request.session.testsfailed
+    yield
+    if release != releases.CURRENT and request.session.testsfailed > failures:
+        _SET_UP.unlink()  # Some units may still run the earlier release.
 
 
 def _lacking():
