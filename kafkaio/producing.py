@@ -30,8 +30,11 @@ def produce_blocking(
     partition: int = -1,
     on_delivery: OnDelivery | None = None,
     timeout: float = 30.0,
+    on_wait: Callable[[], None] = lambda: None,
 ) -> None:
     """Queue a record, waiting up to `timeout` seconds while the producer's queue is full.
+
+    `on_wait` is called regularly meanwhile, and may raise to end the wait.
 
     Raises:
         KafkaNotReadyError: The queue stayed full.
@@ -48,13 +51,20 @@ def produce_blocking(
                 raise KafkaNotReadyError(
                     f"Cannot write to {topic}: the producer's queue stays full"
                 ) from None
+            on_wait()
             producer.poll(_POLL)
 
 
-def flush(producer: Producer, seconds: float) -> None:
-    """Wait for the delivery reports of all records so far; raises `KafkaNotReadyError` on timeout."""
-    if left := producer.flush(seconds):
-        raise KafkaNotReadyError(f"Kafka did not acknowledge {left} records within {seconds:.0f} s")
+def flush(producer: Producer, seconds: float, on_wait: Callable[[], None] = lambda: None) -> None:
+    """Wait for the delivery reports of all records so far; raises `KafkaNotReadyError` on timeout.
+
+    `on_wait` is as for `produce_blocking`.
+    """
+    deadline = time.monotonic() + seconds
+    while left := producer.flush(_POLL):
+        if time.monotonic() >= deadline:
+            raise KafkaNotReadyError(f"Kafka did not acknowledge {left} records within {seconds:.0f} s")
+        on_wait()
 
 
 class BatchWriter:

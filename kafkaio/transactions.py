@@ -16,7 +16,7 @@ from contracts.kafka_topics import KafkaTopic
 from contracts.record_sizes import record_bytes
 from kafkaio.clients import new_transactional_producer
 from kafkaio.destinations import DestinationLostError, Destinations
-from kafkaio.producing import OnDelivery, RecordHeaders
+from kafkaio.producing import OnDelivery, RecordHeaders, flush, produce_blocking
 from kafkaio.record_limits import record_limit
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
 from sluicemq.kafka.connection import Kafka
@@ -64,28 +64,27 @@ class RecordWriter:
         ):
             log.warning("Dropped a record for %s: it is too large for Kafka", topic)
             return
-        deadline = None
-        while True:
-            try:
-                self._producer.produce(topic, value, key, partition, on_delivery=on_delivery, headers=headers)  # type: ignore[arg-type] # invariance only
-                return
-            except BufferError:
-                deadline = deadline or time.monotonic() + self.patience
-            self._check_wait(deadline, f"Cannot write to {topic}: the producer's queue stays full")
-            self._producer.poll(_TICK)  # delivery reports take up room until they are served
+        try:
+            self._producer.produce(topic, value, key, partition, on_delivery=on_delivery, headers=headers)  # type: ignore[arg-type] # invariance only
+        except BufferError:
+            self._producer.poll(0)  # delivery reports take up room until they are served
+            produce_blocking(
+                self._producer,
+                topic,
+                value,
+                key,
+                headers=headers,
+                partition=partition,
+                on_delivery=on_delivery,
+                timeout=self.patience,
+                on_wait=self._check_destinations,
+            )
 
     def flush(self) -> None:
         """Wait for the delivery reports of all records so far; raises `KafkaNotReadyError` on timeout."""
-        deadline = time.monotonic() + self.patience
-        while left := self._producer.flush(_TICK):
-            self._check_wait(
-                deadline, f"Kafka did not acknowledge {left} records within {self.patience:.0f} s"
-            )
+        flush(self._producer, self.patience, self._check_destinations)
 
-    def _check_wait(self, deadline: float, timeout_message: str) -> None:
-        """Raise unless it is worth waiting longer."""
-        if time.monotonic() >= deadline:
-            raise KafkaNotReadyError(timeout_message)
+    def _check_destinations(self) -> None:
         if lost := self._lost():
             raise DestinationLostError(f"Kafka topic {min(lost)} became unavailable during a write")
 
@@ -112,8 +111,9 @@ class Transaction(RecordWriter):
         threading.Thread(target=send, name="send-offsets", daemon=True).start()
         trip, began_at = round_trip(self._kafka), time.monotonic()
         while wait([sent], _TICK).not_done:
-            deadline = began_at + trip.limit(_OFFSETS, CONNECT_ROUND_TRIPS)
-            self._check_wait(deadline, "The group coordinator did not accept the offsets in time")
+            if time.monotonic() - began_at > trip.limit(_OFFSETS, CONNECT_ROUND_TRIPS):
+                raise KafkaNotReadyError("The group coordinator did not accept the offsets in time")
+            self._check_destinations()
         sent.result()
 
 

@@ -33,7 +33,7 @@ class Fences:
         self._kafka, self._topics, self._leases = kafka, topics, leases
         self._round_trip = round_trip(kafka)
         self._due_at: dict[Fence, float] = {}
-        """On a quick Kafka. The round trips are added at each check, because they change meanwhile."""
+        """Each fence's deadline without Kafka's round trips, which vary and are added at each check."""
         self._producer: Producer | None = None
 
     def update(self, contested: Mapping[str, SessionRecord], now: float) -> None:
