@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -13,7 +14,10 @@ from pathlib import Path
 import httpx
 import pytest
 
+from admin.stack import gateway, sink, valkey
 from admin.stack.ports import free_ports
+from admin.stack.supervisor import Part, Supervisor
+from bench.secured_kafka import secured_kafka
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -96,3 +100,27 @@ def test_the_tutorial(tmp_path):
     with terminal.broker(re.search(r"`(SLUICEMQ_AUTH_PROVIDERS=.*?)`", PAGE)[1]):
         publish = "mosquitto_pub -p 1883 -t city/oslo -m -4 -q 1"
         terminal.run(["bash", "-ec"], f"{publish} -u weather -P {PASSWORD}; ! {publish}")
+
+
+def test_a_trial_and_then_production_on_your_own_kafka(tmp_path):
+    terminal, (port, store_port) = Terminal(tmp_path), free_ports(2)
+    store = valkey.ValkeyServer(tmp_path / "valkey", store_port)
+    commands = blocks("Use your own Kafka", "sh").replace("redis://redis:6379", store.url)
+    trial, export, create, *services = commands.splitlines()
+    with secured_kafka(tmp_path / "kafka") as cluster, Supervisor(tmp_path / "logs") as supervisor:
+        shutil.copy(cluster.restricted("tbmq").config_file, tmp_path / "client.properties")
+        with terminal.broker(trial):
+            terminal.follow("Resume a session")
+
+        supervisor.start(store.prepare())
+        supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
+        terminal.run(["bash", "-ec"], f"{export}; {create}")
+        environment = terminal.environment | {"LISTENER_TCP_BIND_PORT": str(port)}
+        for name, command in zip(("router", "sink", "gateway"), services, strict=True):
+            line = ["bash", "-ec", f"cd '{tmp_path}'; {export}; exec {command}"]
+            supervisor.start(Part(name, line, (sink.STARTED, gateway.ROUTED), environment))
+        supervisor.wait_for("gateway", gateway.ROUTED, 300)
+        supervisor.wait_for("sink", sink.STARTED, 300)
+        terminal.ports |= {"1883": port, "1884": port}
+        terminal.follow("Send a message")
+        terminal.follow("Resume a session")
