@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from admin.stack.reaper import Reaper
 from tests.library.platforms import CONNECT_VARIABLE, OLDEST, installed
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
@@ -36,11 +38,14 @@ def test_the_library_works_on(version, api, pytestconfig):
     selection = (
         ["-k", "not test_payloads.py or (any_depth and large) or inflated"] if api == "connect" else []
     )
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", *options, *selection, Path(__file__).parent],
-        cwd=pytestconfig.rootpath,
-        env=environment,
-        capture_output=True,
-        text=True,
-    )
-    assert done.returncode == 0, done.stdout[-20_000:] + done.stderr[-2_000:]
+    with (
+        subprocess.Popen(
+            [sys.executable, "-m", "pytest", *options, *selection, Path(__file__).parent],
+            cwd=pytestconfig.rootpath,
+            env=environment,
+            process_group=0,
+        ) as tests,
+        closing(Reaper()) as reaper,
+    ):
+        reaper.watch(tests.pid)  # A timeout must also end the JVMs.
+        assert tests.wait() == 0
