@@ -215,8 +215,8 @@ class Client(asyncio.Protocol):
             return
         if frames := self._core.data_to_send():
             self._transport.write(b"".join(frames))
-        if self._core.close_wanted:
-            self._transport.close()
+        if self._core.close_wanted and not self._transport.is_closing():
+            self._transport.close()  # once: asyncio's TLS transport fails after a second close
 
     def _watch_deadline(self) -> None:
         now = self._loop.time()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
@@ -10,12 +11,14 @@ import pytest
 
 from admin.demo.client import Client, new_session
 from admin.stack.ports import LOOPBACK
-from edge.mqtt.packets import ConnAck, Connect, PubAck, Publish
+from bench.certificates import write_certificates
+from edge.mqtt.packets import ConnAck, Connect, Disconnect, PubAck, Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
 from tests.live.raw import Raw
 
-V4 = ProtocolVersion.V3_1_1
+V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
+TAKEN_OVER = 0x8E
 PERSISTENT = Connect("c", V4, clean_start=False)
 BOUND = 10.0
 
@@ -23,17 +26,19 @@ Serve = Callable[[Raw], Awaitable[None]]
 
 
 @asynccontextmanager
-async def serving(*turns: Serve) -> AsyncIterator[int]:
+async def serving(
+    *turns: Serve, version: ProtocolVersion = V4, tls: ssl.SSLContext | None = None
+) -> AsyncIterator[int]:
     """A server whose n-th connection is served by the n-th turn, and then closed; gives its port."""
     waiting = list(turns)
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        raw = Raw(reader, writer, V4)
+        raw = Raw(reader, writer, version)
         assert (await raw.packet())[:1] == b"\x10"
         await waiting.pop(0)(raw)
         writer.close()
 
-    server = await asyncio.start_server(serve, LOOPBACK, 0)
+    server = await asyncio.start_server(serve, LOOPBACK, 0, ssl=tls)
     async with server:
         yield server.sockets[0].getsockname()[1]
 
@@ -94,3 +99,19 @@ async def test_a_cancelled_connect_closes_its_socket() -> None:
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(Client.connect(LOOPBACK, port, PERSISTENT), 0.05)
         await asyncio.wait_for(ended.wait(), BOUND)
+
+
+async def test_a_tls_connection_that_ends_with_its_connack_can_be_dropped(tmp_path) -> None:
+    certificates, tls = write_certificates(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificates.broker)
+    trust = ssl.create_default_context(cafile=certificates.authority)
+
+    async def serve(raw: Raw) -> None:
+        raw.send(write_packet(ConnAck(), V5) + write_packet(Disconnect(TAKEN_OVER), V5))
+
+    async with serving(serve, version=V5, tls=tls) as port, asyncio.timeout(BOUND):
+        client = Client(Connect("c", V5), lambda _message: None)
+        await asyncio.get_running_loop().create_connection(lambda: client, LOOPBACK, port, ssl=trust)
+        await client.connected
+        client.drop()
+        assert await client.ended == TAKEN_OVER
