@@ -14,11 +14,11 @@ from admin.stack.ports import LOOPBACK
 from bench.certificates import write_certificates
 from edge.mqtt.packets import ConnAck, Connect, Disconnect, PubAck, Publish
 from edge.mqtt.protocol import ProtocolVersion
+from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
 from tests.live.raw import Raw
 
 V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
-TAKEN_OVER = 0x8E
 PERSISTENT = Connect("c", V4, clean_start=False)
 BOUND = 10.0
 
@@ -26,14 +26,12 @@ Serve = Callable[[Raw], Awaitable[None]]
 
 
 @asynccontextmanager
-async def serving(
-    *turns: Serve, version: ProtocolVersion = V4, tls: ssl.SSLContext | None = None
-) -> AsyncIterator[int]:
+async def serving(*turns: Serve, tls: ssl.SSLContext | None = None) -> AsyncIterator[int]:
     """A server whose n-th connection is served by the n-th turn, and then closed; gives its port."""
     waiting = list(turns)
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        raw = Raw(reader, writer, version)
+        raw = Raw(reader, writer, V4)
         assert (await raw.packet())[:1] == b"\x10"
         await waiting.pop(0)(raw)
         writer.close()
@@ -107,11 +105,11 @@ async def test_a_tls_connection_that_ends_with_its_connack_can_be_dropped(tmp_pa
     trust = ssl.create_default_context(cafile=certificates.authority)
 
     async def serve(raw: Raw) -> None:
-        raw.send(write_packet(ConnAck(), V5) + write_packet(Disconnect(TAKEN_OVER), V5))
+        raw.send(write_packet(ConnAck(), V5) + write_packet(Disconnect(ReasonCode.SESSION_TAKEN_OVER), V5))
 
-    async with serving(serve, version=V5, tls=tls) as port, asyncio.timeout(BOUND):
+    async with serving(serve, tls=tls) as port, asyncio.timeout(BOUND):
         client = Client(Connect("c", V5), lambda _message: None)
         await asyncio.get_running_loop().create_connection(lambda: client, LOOPBACK, port, ssl=trust)
         await client.connected
         client.drop()
-        assert await client.ended == TAKEN_OVER
+        assert await client.ended == 0x8E
