@@ -47,7 +47,7 @@ def check(file, kafka, gateway):
     return done.returncode, re.findall(r"^FAILED (\w+)", done.stdout, re.M), done.stdout.count("ok  ")
 
 
-@pytest.mark.system
+@pytest.mark.long
 @pytest.mark.timeout(900)
 async def test_the_examples_work(tmp_path, monkeypatch, connect):  # noqa: F811
     start, watch = blocks("integrations.md", "sh")

@@ -12,10 +12,10 @@ from admin.stack.jars import DESCRIPTION, home
 from admin.stack.wheel import SOURCE, build_wheel, settings
 from tests.hosts.commands import run
 from tests.hosts.debian import CACHE
+from tests.upgrade.release import LATEST
 
 OPT = CACHE / "opt"
-PREVIOUS_COMMIT = "39f0ace3"
-CURRENT, PREVIOUS = "sluicemq-current", f"sluicemq-{PREVIOUS_COMMIT}"
+CURRENT, PREVIOUS = "sluicemq-current", f"sluicemq-{LATEST}"
 """Folders of `OPT`. Each also has its release's docs/deploy."""
 PYTHON = "/usr/bin/python3.11"
 """The hosts' Python. This machine's installs for them, because they reach no package index."""
@@ -40,14 +40,14 @@ def install_current():
 
 def install_previous():
     """Install the previous release from git history, once."""
-    if (OPT / PREVIOUS / PREVIOUS_COMMIT).exists():
+    if (OPT / PREVIOUS / LATEST).exists():
         return
     with tempfile.TemporaryDirectory() as folder:
-        run("git", "-C", SOURCE, "archive", "--output", f"{folder}/source.tar", PREVIOUS_COMMIT)
+        run("git", "-C", SOURCE, "archive", "--output", f"{folder}/source.tar", LATEST)
         run("tar", "-xf", "source.tar", cwd=folder)
         run("env", "-u", "PYTHONPATH", sys.executable, "-m", "pip", "wheel", "--no-deps", ".", cwd=folder)
         [wheel] = Path(folder).glob("*.whl")
-        _install(Path(folder), wheel, PREVIOUS, PREVIOUS_COMMIT)
+        _install(Path(folder), wheel, PREVIOUS, LATEST)
 
 
 def _install(source, wheel, release, key):

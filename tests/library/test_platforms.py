@@ -19,8 +19,8 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
 @pytest.mark.parametrize(
     ("version", "api"),
     [
-        (OLDEST, "classic"),
         ("4.2", "connect"),
+        pytest.param(OLDEST, "classic", marks=pytest.mark.long),
         pytest.param(OLDEST, "connect", marks=pytest.mark.long),
         pytest.param("4.0.5", "classic", marks=pytest.mark.long),
         pytest.param("4.1.4", "classic", marks=pytest.mark.long),

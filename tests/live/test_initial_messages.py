@@ -8,9 +8,8 @@ import pytest
 from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription
 from tests.live.device import V5, device
 from tests.live.peers import within
-from tests.roles import BOTH
 
-pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH), pytest.mark.timeout(300, func_only=True)]
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300, func_only=True)]
 
 COUNT, PAYLOAD = 5_000, bytes(1_000)
 """20 pages of retained messages, five in-flight windows, and more than a forwarder's credit."""

@@ -13,7 +13,6 @@ from kafkaio.topics import create_topics
 from tests.live.device import V5, device
 from tests.live.raw import raw_connection
 from tests.new_topics import await_leaders
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
@@ -35,7 +34,6 @@ async def publish(raw, topic, numbers):
         assert (await raw.packet())[0] == 0x40
 
 
-@pytest.mark.roles(*BOTH)
 async def test_no_job_stays_with_workers_that_leave_under_load(gw1, gw2, topic, unique, kind):
     group, done, numbers = f"$share/workers/{topic}", [], itertools.count()
 
@@ -71,7 +69,7 @@ async def test_no_job_stays_with_workers_that_leave_under_load(gw1, gw2, topic, 
     assert sorted(map(int, done)) == list(range(count))
 
 
-@pytest.mark.parametrize("how", ["unsubscribe", "disconnect"])
+@pytest.mark.parametrize("how", ["unsubscribe", pytest.param("disconnect", marks=pytest.mark.long)])
 async def test_a_backlog_goes_to_the_next_member_of_that_group_only(gw1, gw2, topic, unique, kind, how):
     group, name, count = f"$share/workers/{topic}", unique(kind), 2_200  # more than an edge buffers
     jobs = [str(number) for number in range(count)]

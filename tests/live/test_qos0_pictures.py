@@ -5,9 +5,8 @@ import pytest
 from tests.live.device import Device
 from tests.live.raw import raw_connection
 from tests.live.test_pausing_readers import PICTURE, stop_reading
-from tests.roles import BOTH
 
-pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
+pytestmark = pytest.mark.integration
 
 
 async def test_pictures_and_states_arrive_after_a_pause(connect, gw1, gw2, topic):

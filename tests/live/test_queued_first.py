@@ -5,9 +5,8 @@ import pytest
 from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription
 from tests.live.device import V5, device
 from tests.live.test_initial_messages import COUNT, publish_many, request, topics_before
-from tests.roles import BOTH
 
-pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH), pytest.mark.timeout(300, func_only=True)]
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300, func_only=True)]
 
 
 async def test_queued_messages_and_retained_copies_precede_later_answers(connect, gw1, gw2, topic, unique):

@@ -18,7 +18,7 @@ from tests.notebooks.test_notebooks import execute
 from tests.routing.broker import Broker
 
 pytestmark = [
-    pytest.mark.system,
+    pytest.mark.long,
     pytest.mark.timeout(600, func_only=True),
     pytest.mark.filterwarnings("default::DeprecationWarning"),
 ]

@@ -10,7 +10,7 @@ import pytest
 from admin.stack.wheel import SOURCE, copy_sources
 from tests.packaging.installation import Installation
 
-pytestmark = pytest.mark.system
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(scope="module")

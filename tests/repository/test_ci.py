@@ -8,19 +8,28 @@ import sys
 
 import pytest
 
+from tests.upgrade.release import LATEST
+
 pytestmark = pytest.mark.integration
 
 REQUIRED = {
     "a gateway kill": "tests/live/failures/test_recovery.py::test_a_gateway_kill",
     "a coordinator kill": "tests/live/failures/test_recovery.py::test_killing_every_coordinator_under_an_edge",
     "a Kafka kill": "tests/live/failures/test_recovery.py::test_a_kafka_kill",
+    "a Kafka stall": "tests/live/failures/test_stalls.py::test_publishes_subscribes_and_connects_wait",
+    "a gateway stall": "tests/live/failures/test_stalls.py::test_a_stalled_gateway",
+    "a router kill": "tests/live/failures/test_recovery.py::test_a_router_kill",
+    "a rollover": "tests/routing/supervision/test_generations.py::test_rollovers_lose_nothing",
+    "an outage of a bridge or webhook": "tests/live/integrations/test_outages.py",
+    "an outage of another Kafka": "tests/sinks/integrations/test_job.py::test_nothing_is_lost",
     "a router failover": "tests/routing/test_job.py::test_failover",
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
     "a chaos run": "tests/bench/chaos/test_run.py",
     "a slow Kafka": "tests/slow_kafka/",
-    "Spark 3.5": "tests/library/test_platforms.py::test_the_library_works_on[3.5.7-classic]",
+    "Spark 3.5": "tests/packaging/test_spark_wheel.py::test_a_job_reads_and_writes",
     "Spark Connect": "tests/library/test_platforms.py::test_the_library_works_on[4.2-connect]",
-    "the upgrade": "tests/upgrade/test_upgrade.py",
+    "a stopped upgrade": f"tests/upgrade/test_upgrade.py::test_a_stopped_stack_continues_with_its_sql_stores[{LATEST}]",
+    "a rolling upgrade": f"tests/upgrade/test_rolling.py::test_a_rolling_upgrade_loses_nothing[{LATEST}]",
     "the wheel": "tests/packaging/test_wheel_install.py::test_a_message_reaches_every_store",
 }
 """The beginnings of the tests' ids."""

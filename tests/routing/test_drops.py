@@ -29,7 +29,9 @@ def test_a_rules_oversize_records_are_counted(spark):
 
 @pytest.mark.system
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize("routes", [5, 10**7], ids=["table in the driver", "data source"])
+@pytest.mark.parametrize(
+    "routes", [5, pytest.param(10**7, marks=pytest.mark.long)], ids=["table in the driver", "data source"]
+)
 def test_drops_are_counted_while_a_real_time_batch_runs(spark, broker, tmp_path, monkeypatch, routes):
     monkeypatch.setattr(job, "size_limits", lambda *_: SizeLimits(300_000))
     broker.create_nodes("n1")

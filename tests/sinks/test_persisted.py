@@ -80,6 +80,7 @@ def test_messages_acknowledged_in_the_same_batch_cost_no_writes(
     assert store_all(spark, log, settings).progress.total.operations == 0
 
 
+@long_on_sqlite
 def test_router_duplicates_are_stored_once(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
@@ -100,6 +101,7 @@ def test_router_duplicates_are_stored_once(
     assert stored(log, store) == log.queued() == {"c": (kept, set())}
 
 
+@long_on_sqlite
 def test_clearing_a_session_deletes_earlier_messages(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
@@ -113,6 +115,7 @@ def test_clearing_a_session_deletes_earlier_messages(
     assert stored(log, store) == log.queued() == {"c": (new, set())}
 
 
+@long_on_sqlite
 def test_unreadable_records_are_skipped_and_counted(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
@@ -129,6 +132,7 @@ def test_unreadable_records_are_skipped_and_counted(
     wait_for_end(log, store)
 
 
+@long_on_sqlite
 def test_the_limit_drops_the_oldest(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
@@ -138,6 +142,7 @@ def test_the_limit_drops_the_oldest(
     assert stored(log, store) == {"c": (offsets[10:], set())}
 
 
+@long_on_sqlite
 def test_random_traffic_across_sink_restarts(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:

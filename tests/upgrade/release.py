@@ -16,6 +16,8 @@ from admin.stack.supervisor import Part, Supervisor
 from admin.stack.wheel import SOURCE
 
 FIRST, SECOND, THIRD = "9f661f1", "96e907ea", "39f0ace3"
+LATEST = "00262d46"
+"""Release 0.3.0. CI and the test hosts upgrade from it; the upgrades from older releases are in the long suite."""
 
 _STACK = """
 import json, pathlib, sys

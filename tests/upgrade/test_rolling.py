@@ -1,4 +1,4 @@
-"""The steps of docs/upgrading.md, from commit 96e907ea and under traffic."""
+"""The steps of docs/upgrading.md, from an earlier release and under traffic."""
 
 import asyncio
 import subprocess
@@ -17,7 +17,7 @@ from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
 from edge.mqtt.packets import Will
 from tests.live.peers import eventually
-from tests.upgrade.release import SECOND, Release
+from tests.upgrade.release import LATEST, SECOND, Release
 from tests.upgrade.sessions import (
     QUEUED,
     SETTINGS,
@@ -116,8 +116,9 @@ class Traffic:
         return [payload for at, payload in self.received[client_id] if at == topic]
 
 
-async def test_a_rolling_upgrade_loses_nothing(tmp_path):
-    release = Release(SECOND, tmp_path / "release", SETTINGS)
+@pytest.mark.parametrize("commit", [LATEST, pytest.param(SECOND, marks=pytest.mark.long)])
+async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
+    release = Release(commit, tmp_path / "release", SETTINGS)
     edge = MqttAddress("edge1", LOOPBACK, *free_ports(1))
     async with AsyncExitStack() as running:
         old = running.enter_context(release.stack(tmp_path / "data", gateways=2, partitions=1))

@@ -22,7 +22,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from kafkaio.topics import partition_count
 from tests.live.device import device, publish_all
 from tests.live.peers import eventually, within
-from tests.upgrade.release import FIRST, SECOND, THIRD, Release
+from tests.upgrade.release import FIRST, LATEST, SECOND, THIRD, Release
 from tests.upgrade.sessions import (
     QUEUED,
     SETTINGS,
@@ -37,6 +37,7 @@ from tests.upgrade.sessions import (
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 
+@pytest.mark.long
 async def test_upgrade_from_the_first_release(tmp_path):
     release, data = Release(FIRST, tmp_path / "release", SETTINGS), tmp_path / "data"
     with release.stack(data) as first:
@@ -71,8 +72,9 @@ async def test_upgrade_from_the_first_release(tmp_path):
         assert [part for part in stack.supervisor.names if stack.restarts(part)] == []
 
 
-async def test_a_stopped_stack_of_the_second_release_continues_with_its_sql_stores(tmp_path):
-    async with used_stack(Release(SECOND, tmp_path / "release", SETTINGS), tmp_path) as (_, open_deliveries):
+@pytest.mark.parametrize("commit", [LATEST, pytest.param(SECOND, marks=pytest.mark.long)])
+async def test_a_stopped_stack_continues_with_its_sql_stores(tmp_path, commit):
+    async with used_stack(Release(commit, tmp_path / "release", SETTINGS), tmp_path) as (_, open_deliveries):
         pass
     with current_stack(tmp_path) as stack:
         await check_continuation(stack, tmp_path, open_deliveries, 24)

@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]
 ROUND_TRIP = 2.1
 
 
+@pytest.mark.long
 async def test_the_administration_starts_and_works(cluster, start):
     _, address = await start("gw1")
     peer = await Peer.connect(address, client_id="unwanted")

@@ -297,7 +297,7 @@ async def test_a_member_that_loses_its_producers_partition_commits_for_the_other
     assert (len(first.loads), len(second.loads)) == (2, 1)
 
 
-@pytest.mark.system
+@pytest.mark.long
 async def test_a_member_joins_loads_and_commits_at_a_round_trip_of_two_seconds(group, caplog):
     group.create(1)
     group.write(b"1")

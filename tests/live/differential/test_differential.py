@@ -96,10 +96,12 @@ async def test_scenarios_end_as_on_mosquitto(scenarios, start_mosquitto, stack, 
     await check_scripts(scenarios, reference, Broker("SluiceMQ", (gw1.port, gw2.port), partitions, TIMEOUT))
 
 
+@pytest.mark.long
 async def test_scenarios_have_one_outcome_on_mosquitto(scenarios, start_mosquitto):
     await check_scripts(scenarios, start_mosquitto("Mosquitto"), start_mosquitto("Second"))
 
 
+@pytest.mark.long
 @for_each_batch
 async def test_scripts_have_one_outcome_on_mosquitto(differences, start_mosquitto, seeds):
     if report := await differences(start_mosquitto("Second"), seeds):

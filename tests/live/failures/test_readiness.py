@@ -48,6 +48,7 @@ def _is_so_now(is_so: Callable[[], bool]) -> bool:
         return False  # it is being started again
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("disturbs_kafka")
 def test_readiness_fails_while_kafka_is_stalled(going_on: Stack) -> None:
     until(lambda: not failing(going_on, "gw1") and not failing(going_on, "router"))

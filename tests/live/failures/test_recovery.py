@@ -41,6 +41,7 @@ async def test_a_gateway_kill_ends_its_connections(stack, connect):
     )
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("loses_a_gateway")
 async def test_a_gateway_kill_under_traffic_loses_nothing(stack, connect):
     await kill_during(

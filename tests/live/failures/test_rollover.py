@@ -12,7 +12,7 @@ from tests.live.conftest import Connecting
 from tests.live.failures.conftest import SECONDS_TO_COME_BACK
 from tests.live.peers import Peer, check_all_since
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(360, func_only=True)]
 
 BATCHES = 2
 SECONDS = BATCHES * 10.0 + 5.0

@@ -99,6 +99,7 @@ async def ping_for_a_while(*peers: Peer, seconds: float = 8.0) -> None:
         await asyncio.sleep(0.1)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("disturbs_kafka")
 async def test_a_flood_during_a_kafka_stall_uses_bounded_memory(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str

@@ -159,6 +159,7 @@ def devices(spark: SparkSession) -> DataFrame:
     return spark.createDataFrame([("d1", "north"), ("d2", "south")], "device string, site string")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "lookup",
     [csv_lookup, *(pytest.param(one, marks=pytest.mark.long) for one in (parquet_lookup, jdbc_lookup))],
@@ -181,6 +182,7 @@ def test_a_lookup_enriches(
     assert ("user-property:a", b"b") in [tuple(one) for one in found[0].headers]
 
 
+@pytest.mark.integration
 def test_a_failed_cast_in_a_function_does_not_fail_the_query(
     spark: SparkSession, tmp_path: Path, here: str
 ) -> None:
@@ -193,6 +195,7 @@ def test_a_failed_cast_in_a_function_does_not_fail_the_query(
     ]
 
 
+@pytest.mark.integration
 def test_probes_and_system_topics_bypass_hooks(spark: SparkSession, tmp_path: Path) -> None:
     text = sql("SELECT 'x' AS topic FROM messages WHERE false") + rule(
         "SELECT 'y' AS topic, payload FROM messages"
@@ -207,6 +210,7 @@ def test_probes_and_system_topics_bypass_hooks(spark: SparkSession, tmp_path: Pa
     assert [one[:2] for one in told(found[1:])] == [("n2", "$SYS/x")]
 
 
+@pytest.mark.integration
 def test_invalid_output_topics_are_dropped(spark: SparkSession, tmp_path: Path) -> None:
     invalid = [b"", b"a/+", b"#", b"$SYS/x", b"null", b"\xff", b"a\0", b"x" * 65_536]
     found = publishes(spark, *({"value": topic} for topic in [*invalid, b"valid"]))
@@ -220,6 +224,7 @@ def test_invalid_output_topics_are_dropped(spark: SparkSession, tmp_path: Path) 
     assert routed_topics(rule(query)) == ["t"] * (len(invalid) + 1) + ["valid"]
 
 
+@pytest.mark.integration
 def test_oversized_output_is_dropped(spark: SparkSession, tmp_path: Path) -> None:
     """One record that Kafka rejects would end the query (I11)."""
     size = MAX_ROUTED_RECORD_BYTES
@@ -256,12 +261,14 @@ def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> N
     assert {one.key for one in found} == {"2"}
 
 
+@pytest.mark.integration
 def test_rule_output_does_not_trigger_rules(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(spark, tmp_path, rule("SELECT concat(topic, '/x') AS topic FROM messages"))
     found = told(routed(publishes(spark, {}), rows.routes(spark, ("#", "n1")), hooked))
     assert [one[1] for one in found] == ["t", "t/x"]
 
 
+@pytest.mark.integration
 def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     text = rule(
         "SELECT concat('probe', topic) AS topic, payload FROM messages", more='kafka_topic = "alarms"'
@@ -276,6 +283,7 @@ def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     assert decode_route(found[1].headers) == Route(RULES + RULE_STRIDE + 2, 1, "probet", "r")
 
 
+@pytest.mark.integration
 def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tmp_path: Path) -> None:
     """A rewritten topic keeps the in-band routes that still match; an unchanged one keeps all (I2)."""
     hits = [RouteHit("#", "n1"), RouteHit("a/+", "n2"), RouteHit("+/b", "n3")]
@@ -292,6 +300,7 @@ def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tm
     ]  # fmt: skip
 
 
+@pytest.mark.integration
 def test_matching_agrees_with_the_oracle(spark: SparkSession) -> None:
     def joined(*levels):
         return ["/".join(one) for depth in (1, 2, 3, 4) for one in product(levels, repeat=depth)]
@@ -327,6 +336,7 @@ def test_unused_hook_features_add_no_plan_operators(spark: SparkSession, tmp_pat
     assert ruled.count("Scan ExistingRDD") == without.count("Scan ExistingRDD")  # one source, read once
 
 
+@pytest.mark.integration
 def test_each_kafka_topic_gets_what_its_size_limit_allows(spark, tmp_path):
     hooked = hooks(
         spark, tmp_path, rule("SELECT topic, payload FROM messages", more='kafka_topic = "alarms"')
