@@ -50,23 +50,28 @@ def broker_of(stack: Stack) -> Broker:
 
 
 @contextmanager
-def mosquitto(folder: Path, access: str = "allow_anonymous true") -> Iterator[Broker | None]:
+def mosquitto(
+    folder: Path, access: str = "allow_anonymous true", port: int = 0, saves_sessions: bool = False
+) -> Iterator[Broker | None]:
     """Run the installed Mosquitto with raised limits; yields None if it is not installed.
 
     Args:
         folder: Its working files; each concurrent instance needs its own.
         access: Configuration lines for authentication and authorization.
+        port: 0 picks a free one.
+        saves_sessions: Whether it writes its state into the folder when it stops, and reads it when it starts.
     """
     program = _program("mosquitto")
     if program is None:
         yield None
         return
-    (port,) = free_ports(1)
+    port = port or free_ports(1)[0]
+    persistence = f"true\npersistence_location {folder}/" if saves_sessions else "false"
     settings = folder / "mosquitto.conf"
     # Started as root, it would switch to a user who cannot read the folder.
     settings.write_text(
-        f"user {getpass.getuser()}\nlistener {port} {LOOPBACK}\n{access}\npersistence false\nset_tcp_nodelay true\n"
-        "max_queued_messages 0\nmax_inflight_messages 0\nlog_type error\n"
+        f"user {getpass.getuser()}\nlistener {port} {LOOPBACK}\n{access}\npersistence {persistence}\n"
+        "set_tcp_nodelay true\nmax_queued_messages 0\nmax_inflight_messages 0\nlog_type error\n"
     )
     with _running(MOSQUITTO, [program, "-c", str(settings)], port, folder) as broker:
         yield broker

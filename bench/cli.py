@@ -6,7 +6,7 @@ import shutil
 import sys
 import time
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 from rich.console import Console
@@ -16,11 +16,17 @@ from bench.benches import BENCHES, ON_DELIVERY_STACK, ONLY_BY_NAME
 from bench.benches.routes import MILLIONS
 from bench.environment import open_environment
 from bench.figures import Result
+from bench.fleet.options import COMPARISONS, PHASES, VARIANTS, FleetOptions, chosen, paces_in
 from bench.load.process import LoadError
 from bench.report.files import machine, write_files, write_tables
 from bench.report.tables import terminal_table
 
 app = typer.Typer(add_completion=False)
+_FLEET = FleetOptions()
+
+
+def _fleet_option(text: str, **limits: Any) -> Any:
+    return typer.Option(help=text, rich_help_panel="Options of `--only fleet`", **limits)
 
 
 @app.command()
@@ -38,6 +44,21 @@ def bench(
         typer.Option(help="Millions of routes in the routes bench: 1 or 10 (needs 17 GiB); may be repeated."),
     ] = None,
     soak_minutes: Annotated[float, typer.Option(min=1, help="Duration of `--only soak`.")] = 60.0,
+    fleet_devices: Annotated[int, _fleet_option("Size of the fleet.", min=1)] = _FLEET.devices,
+    fleet_variants: Annotated[str, _fleet_option(f"all, none, or some of {', '.join(VARIANTS)}.")] = "all",
+    fleet_phases: Annotated[str, _fleet_option(f"all, or some of {', '.join(PHASES)}.")] = "all",
+    fleet_comparisons: Annotated[
+        str, _fleet_option(f"all, none, or some of {', '.join(COMPARISONS)}.")
+    ] = "all",
+    fleet_peer: Annotated[bool, _fleet_option("Run each variant on Mosquitto too.")] = _FLEET.has_peer,
+    fleet_limit: Annotated[float, _fleet_option("Seconds that a phase may take.", min=1)] = _FLEET.limit,
+    fleet_paces: Annotated[str, _fleet_option("Devices a second in the comparison `pace`.")] = ",".join(
+        map(str, _FLEET.paces)
+    ),
+    fleet_release: Annotated[str, _fleet_option("Commit in the comparison `release`.")] = _FLEET.release,
+    fleet_release_pace: Annotated[
+        int, _fleet_option("Devices a second in that comparison.", min=1)
+    ] = _FLEET.release_pace,
     quick: Annotated[bool, typer.Option("--quick", help="Smoke test at a tenth of the size.")] = False,
     out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
@@ -54,6 +75,20 @@ def bench(
         raise typer.BadParameter(f"unknown bench {unknown[0]}: choose from {', '.join(BENCHES)}")
     if unknown_sizes := [size for size in millions or () if size not in MILLIONS]:
         raise typer.BadParameter(f"there is no table of {unknown_sizes[0]} million routes: choose 1 or 10")
+    try:
+        fleet = FleetOptions(
+            devices=fleet_devices,
+            variants=chosen(fleet_variants, tuple(VARIANTS)),
+            phases=chosen(fleet_phases, PHASES),
+            comparisons=chosen(fleet_comparisons, COMPARISONS),
+            has_peer=fleet_peer,
+            limit=fleet_limit,
+            paces=paces_in(fleet_paces),
+            release=fleet_release,
+            release_pace=fleet_release_pace,
+        )
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
     console.print(machine(), highlight=False)
     results: list[Result] = []
     failed = []
@@ -64,6 +99,7 @@ def bench(
     with open_environment(
         console, seconds, rounds, rollovers, scale, messages, millions or (1,), soak_minutes, out
     ) as environment:
+        environment.fleet = fleet
         for name, measure in BENCHES.items():
             if (name not in only) if only else (name in ONLY_BY_NAME):
                 continue

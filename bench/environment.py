@@ -13,6 +13,7 @@ from rich.console import Console
 from admin.stack.embedded import Stack
 from bench.brokers import OURS, PEERS, Broker, broker_of, is_installed
 from bench.delivery_stack import DeliveryStack, delivery_stack
+from bench.fleet.options import FleetOptions
 from bench.load.burst import BurstLoad
 from bench.load.latency import LatencyLoad
 from bench.load.process import run
@@ -49,6 +50,7 @@ class Environment:
     soak_minutes: float = 60.0
     out: Path = Path()
     """The folder for results, which outlasts the run."""
+    fleet: FleetOptions = field(default_factory=FleetOptions)
     _resources: ExitStack = field(default_factory=ExitStack)
     _stack: Stack | None = None
     _delivery_stack: DeliveryStack | None = None

@@ -36,16 +36,18 @@ class Up:
 
 
 @contextmanager
-def running_up(data: Path, *flags: str, variables: Mapping[str, str] | None = None) -> Iterator[Up]:
-    """Run it on free ports until the block ends; raises `RuntimeError` if it does not become ready."""
+def running_up(
+    data: Path, *flags: str, variables: Mapping[str, str] | None = None, source: Path = ROOT
+) -> Iterator[Up]:
+    """Run it from a source tree, on free ports, until the block ends; raises `RuntimeError` if it is never ready."""
     command = [sys.executable, "-m", "admin", "up", "--port", "0", "--data", str(data), *flags]
-    environment = {**os.environ, **(variables or {})}
+    environment = {**os.environ, "PYTHONPATH": str(source), **(variables or {})}
     began_at = time.monotonic()
     error_log = data.with_suffix(".err")
     with (
         error_log.open("w") as errors,
         subprocess.Popen(
-            command, stdout=subprocess.PIPE, stderr=errors, text=True, cwd=ROOT, env=environment
+            command, stdout=subprocess.PIPE, stderr=errors, text=True, cwd=source, env=environment
         ) as up,
     ):
         try:

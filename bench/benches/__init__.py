@@ -18,6 +18,7 @@ from bench.benches.distant_kafka import measure_distant_kafka
 from bench.benches.edge_start import measure_edge_start
 from bench.benches.fanout import measure_fanout
 from bench.benches.filters import measure_filters
+from bench.benches.fleet import measure_fleet
 from bench.benches.gateway_scaling import measure_gateway_scaling
 from bench.benches.hooks import measure_hooks
 from bench.benches.ingest import measure_ingest
@@ -62,6 +63,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     **ON_DELIVERY_STACK,
     "distant-kafka": measure_distant_kafka,
     "reconnect": measure_reconnect,
+    "fleet": measure_fleet,
     "stack": measure_stack,
     "slow-kafka": measure_slow_kafka,
     "overload": measure_overload,
@@ -104,5 +106,5 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
 }
 """All benches by name."""
 
-ONLY_BY_NAME = ("soak",)
+ONLY_BY_NAME = ("fleet", "soak")
 """The benches that a run of all leaves out."""

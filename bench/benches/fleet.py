@@ -1,0 +1,79 @@
+"""A fleet of impatient devices in reconnect storms, beside Mosquitto, fixed paces and a release."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable
+from dataclasses import asdict, replace
+from functools import partial
+from pathlib import Path
+
+import uvloop
+
+from bench.brokers import MOSQUITTO, OURS, is_installed
+from bench.environment import Environment
+from bench.figures import Result
+from bench.fleet.brokers import FleetBroker, MosquittoBroker, StackBroker, UpBroker, export_commit
+from bench.fleet.figures import COMPARED_PHASES, pace_figures, release_figures, variant_figures
+from bench.fleet.options import VARIANTS
+from bench.fleet.outcomes import RunOutcome
+from bench.fleet.phases import Schedule, run_phases
+from bench.load.connections import allow_files
+from bench.load.process import ROOT
+
+_OPEN_FILES = 20_000
+_SPARE_FILES = 1_000
+
+
+def measure_fleet(environment: Environment) -> Result:
+    """15,000 impatient devices arrive at once, get commands, and return after outages and restarts."""
+    options = environment.fleet
+    devices = max(1, int(options.devices * environment.scale))
+    environment.stop_stack()
+    allow_files(max(_OPEN_FILES, devices + _SPARE_FILES))  # the brokers inherit the limit
+    result = Result("fleet", f"A fleet of {devices:,} impatient devices")
+    run = partial(_run, environment, result)
+    schedule = Schedule(devices, options.phases, options.limit, quiet_seconds=60 * environment.scale)
+    storms = {}
+    for name in options.variants:
+        variant, peer = VARIANTS[name], None
+        own, users = replace(schedule, patience=variant.patience), schedule.client_ids
+        storms[name] = run(f"{name}, {OURS}", partial(StackBroker, variant=variant, users=users), own)
+        if options.has_peer and is_installed(MOSQUITTO):
+            peer = run(f"{name}, {MOSQUITTO}", partial(MosquittoBroker, variant=variant, users=users), own)
+        result.figures += variant_figures(name, storms[name], peer)
+    schedule = replace(schedule, phases=COMPARED_PHASES)
+    if "pace" in options.comparisons:
+        plain = partial(StackBroker, variant=VARIANTS["plain"], users=())
+        paced = {pace: run(f"{pace}/s", plain, replace(schedule, pace=pace)) for pace in options.paces}
+        result.figures += pace_figures(storms.get("plain", RunOutcome()), paced)
+    if "release" in options.comparisons:
+        schedule = replace(schedule, pace=options.release_pace)
+        source = export_commit(options.release, environment.folder / "release")
+        ours = run(f"{schedule.pace}/s, this tree", partial(UpBroker, source=ROOT), schedule)
+        release = run(f"{schedule.pace}/s, {options.release}", partial(UpBroker, source=source), schedule)
+        result.figures += release_figures(options.release, ours, release)
+    return result
+
+
+def _run(
+    environment: Environment,
+    result: Result,
+    title: str,
+    broker_in: Callable[[Path], FleetBroker],
+    schedule: Schedule,
+) -> RunOutcome:
+    """Run a fleet on a new broker, and add the outcome to the result's details."""
+
+    def show(line: str) -> None:
+        environment.console.print(f"{title}, {line}", highlight=False, markup=False, soft_wrap=True)
+
+    environment.notify(f"starting: {title}")
+    broker = broker_in(Path(tempfile.mkdtemp(prefix="fleet-", dir=environment.folder)))
+    try:
+        broker.start()
+        outcome = uvloop.run(run_phases(broker, schedule, show))
+    finally:
+        broker.stop()
+    result.details[title] = asdict(outcome)
+    return outcome

@@ -1,0 +1,94 @@
+"""The application behind a fleet: it sends commands, collects readings, and knows which of them were lost."""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass
+
+from bench.fleet import packets
+from bench.fleet.client import Attempts, Client, Retries
+from bench.fleet.devices import KEY_BYTES, PAYLOAD_BYTES, Fleet
+
+CLIENT_ID = "backend"
+_KEEP_ALIVE = 0  # none: it may have nothing to send for minutes
+_IN_FLIGHT = 500
+
+
+@dataclass(frozen=True)
+class _Command:
+    key: bytes
+    device: int | None
+    """None for a broadcast."""
+
+
+class Backend(Client):
+    """A persistent session that reconnects quickly, and then resends its unacknowledged commands."""
+
+    def __init__(self, fleet: Fleet) -> None:
+        super().__init__(CLIENT_ID, fleet.listeners, Retries(pause=(0.2, 0.5)), Attempts())
+        self.is_subscribed = False
+        self.readings: set[bytes] = set()
+        """The keys of those received."""
+        self._fleet = fleet
+        self._keys = 0
+        self._unsent = deque[_Command]()
+        self._in_flight: dict[int, _Command] = {}
+        self._acknowledged: list[_Command] = []
+
+    @property
+    def unacknowledged(self) -> int:
+        """How many commands are unsent or in flight."""
+        return len(self._unsent) + len(self._in_flight)
+
+    def broadcast(self) -> bytes:
+        """Send one message to all devices; returns its key."""
+        return self._queue([None])
+
+    def command_each(self) -> bytes:
+        """Send each device a message of its own; returns their common key."""
+        return self._queue([device.number for device in self._fleet.devices])
+
+    def undelivered_commands(self) -> int:
+        """The deliveries that acknowledged commands and broadcasts still lack."""
+        size, receivers = len(self._fleet.devices), self._fleet.receivers
+        return sum(
+            size - len(receivers[one.key]) if one.device is None else one.device not in receivers[one.key]
+            for one in self._acknowledged
+        )
+
+    def _queue(self, devices: list[int | None]) -> bytes:
+        self._keys += 1
+        key = b"%0*d" % (KEY_BYTES, self._keys)
+        self._unsent.extend(_Command(key, device) for device in devices)
+        self._send_commands()
+        return key
+
+    def _send_commands(self) -> None:
+        while self.is_connected and self._unsent and len(self._in_flight) < _IN_FLIGHT:
+            packet_id = self._next_packet_id()
+            command = self._in_flight[packet_id] = self._unsent.popleft()
+            levels = "all" if command.device is None else f"{command.device}/commands/set"
+            payload = command.key.ljust(PAYLOAD_BYTES)
+            self.send(packets.publish(f"{self._fleet.name}/{levels}", payload, packet_id))
+
+    def _connect_packet(self) -> bytes:
+        return packets.connect(self.client_id, _KEEP_ALIVE, clean=False, login=self._login)
+
+    def _connected(self) -> None:
+        if not self.is_subscribed:
+            self.send(packets.subscribe(f"{self._fleet.name}/+/reading"))
+        self._send_commands()
+
+    def _disconnected(self) -> None:
+        self._unsent.extendleft(reversed(self._in_flight.values()))
+        self._in_flight.clear()
+
+    def _message_received(self, topic: bytes, payload: bytes) -> None:  # noqa: ARG002 - the key suffices
+        self.readings.add(payload[:KEY_BYTES])
+
+    def _answer_received(self, kind: int, packet_id: int) -> None:
+        if kind == packets.SUBACK:
+            self.is_subscribed = True
+        elif command := self._in_flight.pop(packet_id, None):
+            self._acknowledged.append(command)
+            self._send_commands()

@@ -1,0 +1,215 @@
+"""The brokers that a fleet connects to: the embedded stack, `sluicemq up` of any source tree, and Mosquitto."""
+
+from __future__ import annotations
+
+import random
+import subprocess
+import tarfile
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from io import BytesIO
+from pathlib import Path
+
+import psutil
+
+from admin.errors import UsageError
+from admin.stack.embedded import Stack, StackOptions, embedded_stack
+from admin.stack.ports import LOOPBACK, require_free
+from admin.stack.supervisor import Part
+from bench.brokers import MOSQUITTO, mosquitto
+from bench.certificates import write_certificates
+from bench.fleet.links import Listeners
+from bench.fleet.options import PasswordHash, Variant
+from bench.fleet.passwords import hashes_of, write_password_file
+from bench.load.process import ROOT
+from bench.processes import name_of
+from bench.up import running_up
+from identity.credentials import BasicCredentials
+from identity.database import open_database
+from identity.stored_credentials import StoredCredentials
+
+_GATEWAYS = 2
+_FIXED_PORTS = range(20_000, 30_000)  # below the ephemeral ones, so that they stay free during a restart
+_SECONDS_TO_RESTART = 300.0
+
+
+class FleetBroker(ABC):
+    """A broker that can be started again on the same ports and data. The methods block."""
+
+    listeners: Listeners
+    """Known once it has started."""
+
+    def __init__(self) -> None:
+        self._running = ExitStack()
+
+    @abstractmethod
+    def start(self) -> None:
+        """Start, and wait until it is ready."""
+
+    @abstractmethod
+    def processes(self) -> dict[int, str]:
+        """The component of each process tree, by the id of its root."""
+
+    def stop(self) -> None:
+        """Stop gracefully, if it runs."""
+        self._running.close()
+
+    def restart(self) -> None:
+        """Stop everything, and start it again."""
+        self.stop()
+        self.start()
+
+
+class StackBroker(FleetBroker):
+    """Two gateways and one partition, as `sluicemq up` starts them, and the variant's edges."""
+
+    def __init__(self, folder: Path, variant: Variant, users: Sequence[str]) -> None:
+        """`users` get credentials if the variant has passwords."""
+        super().__init__()
+        count = _GATEWAYS + variant.edges
+        ports = _consecutive_ports(3 * count)
+        tcp, websocket, tls = ports[:count], ports[count : 2 * count], ports[2 * count :]
+        settings, authority = {}, None
+        if variant.hashing:
+            url = f"sqlite:///{folder / 'identity.db'}"
+            _store_users(url, users, variant.hashing)
+            settings |= {"SLUICEMQ_DATABASE": url, "SLUICEMQ_AUTH_PROVIDERS": "basic"}
+        if variant.transport == "tls":
+            files = write_certificates(folder)
+            settings |= {"LISTENER_SSL_ENABLED": "true", "LISTENER_SSL_PEM_CERT": str(files.broker)}
+            authority = str(files.authority)
+        first = _GATEWAYS if variant.edges else 0
+        used = {"tcp": tcp, "websocket": websocket, "tls": tls}[variant.transport][first:]
+        self.listeners = Listeners(used, variant.transport, authority, bool(variant.hashing))
+        self._tls_ports = {f"{LOOPBACK}:{port}": own for port, own in zip(tcp, tls, strict=True)}
+        self._options = StackOptions(
+            folder / "data",
+            gateways=_GATEWAYS,
+            edges=variant.edges,
+            port=tcp[0],
+            websocket_port=websocket[0],
+            default_partitions=1,
+            gateway_settings=settings,
+            customize=self._with_tls_port,
+        )
+        self._stack: Stack
+
+    def start(self) -> None:
+        """Also wait for the sink."""
+        self._stack = self._running.enter_context(embedded_stack(self._options))
+        self._stack.wait_ready("sink")
+
+    def processes(self) -> dict[int, str]:
+        """Nodes of one role are one component."""
+        supervisor, roles = self._stack.supervisor, {"gw": "gateway"}
+        kinds = {name: name.rstrip("0123456789") for name in supervisor.names}
+        return {supervisor.pid(name): roles.get(kind, kind) for name, kind in kinds.items()}
+
+    def kill_node(self) -> None:
+        """SIGKILL the last node, and wait until the supervisor has brought it back."""
+        node = self._stack.mqtt[-1].node
+        self._stack.wait_restarted(node, self._stack.kill(node), _SECONDS_TO_RESTART)
+
+    def restart_nodes(self) -> None:
+        """SIGTERM each gateway and edge, once the one before it is ready again."""
+        for address in self._stack.mqtt:
+            self._stack.wait_restarted(address.node, self._stack.terminate(address.node), _SECONDS_TO_RESTART)
+
+    def _with_tls_port(self, part: Part) -> Part:
+        if "--listen" not in part.command:
+            return part
+        port = self._tls_ports[part.command[part.command.index("--listen") + 1]]
+        return replace(part, environment={**part.environment, "LISTENER_SSL_BIND_PORT": str(port)})
+
+
+class UpBroker(FleetBroker):
+    """`sluicemq up` of a source tree with its default settings, over TCP. It gets new ports at each start."""
+
+    def __init__(self, folder: Path, source: Path) -> None:
+        super().__init__()
+        self._folder = folder
+        self._source = source
+        self._pid = 0
+
+    def start(self) -> None:
+        """The sink may still be starting afterwards."""
+        up = self._running.enter_context(running_up(self._folder / "data", source=self._source))
+        self._pid = up.pid
+        self.listeners = Listeners([address["port"] for address in up.ready["mqtt"]])
+
+    def processes(self) -> dict[int, str]:
+        """The supervisor's children."""
+        return {child.pid: name_of(child.pid).split()[0] for child in psutil.Process(self._pid).children()}
+
+
+class MosquittoBroker(FleetBroker):
+    """One Mosquitto, which saves its sessions when it stops."""
+
+    def __init__(self, folder: Path, variant: Variant, users: Sequence[str]) -> None:
+        """The arguments are as for `StackBroker`."""
+        super().__init__()
+        lines, authority = ["allow_anonymous true"], None
+        if variant.hashing:
+            write_password_file(folder / "passwords", users)
+            lines = [f"password_file {folder / 'passwords'}"]
+        if variant.transport == "tls":
+            files = write_certificates(folder)
+            lines += [f"certfile {files.broker}", f"keyfile {files.broker}"]
+            authority = str(files.authority)
+        self._port, websocket_port = _consecutive_ports(2)
+        ports = [self._port]
+        if variant.transport == "websocket":  # Version 2.0.11 does not start with only this listener.
+            lines += [f"listener {websocket_port} {LOOPBACK}", "protocol websockets", "socket_domain ipv4"]
+            ports = [websocket_port]
+        self.listeners = Listeners(ports, variant.transport, authority, bool(variant.hashing))
+        self._folder = folder
+        self._access = "\n".join(lines)
+        self._pid = 0
+
+    def start(self) -> None:
+        """Raises `RuntimeError` if Mosquitto is not installed."""
+        running = mosquitto(self._folder, self._access, self._port, saves_sessions=True)
+        if (broker := self._running.enter_context(running)) is None:
+            raise RuntimeError("Mosquitto is not installed: install it, or give --no-fleet-peer")
+        self._pid = broker.pid
+
+    def processes(self) -> dict[int, str]:
+        """Its only process."""
+        return {self._pid: MOSQUITTO}
+
+
+def export_commit(commit: str, folder: Path) -> Path:
+    """Write a commit's source tree into a folder, and return that; raises `RuntimeError` if git lacks it."""
+    command = ["git", "archive", commit]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
+    if done.returncode:
+        raise RuntimeError(f"git cannot export {commit}: fetch the full history, or give --fleet-release")
+    with tarfile.open(fileobj=BytesIO(done.stdout)) as archive:
+        archive.extractall(folder)  # noqa: S202 - our own history  # nosec B202
+    return folder
+
+
+def _store_users(url: str, users: Sequence[str], algorithm: PasswordHash) -> None:
+    hashes = hashes_of(users, algorithm)
+    database = open_database(url)
+    try:
+        StoredCredentials(database).put(
+            [BasicCredentials(name=user, username=user, password_hash=hashes[user]) for user in users]
+        )
+    finally:
+        database.close()
+
+
+def _consecutive_ports(count: int) -> list[int]:
+    for first in random.sample(_FIXED_PORTS, 100):  # nosec B311
+        try:
+            for port in range(first, first + count):
+                require_free(LOOPBACK, port)
+        except UsageError:
+            continue
+        return list(range(first, first + count))
+    raise RuntimeError(
+        f"no {count} consecutive ports from {_FIXED_PORTS.start} on are free: stop other servers"
+    )

@@ -1,0 +1,78 @@
+"""The `fleet` bench's figures and their targets. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+
+from bench.brokers import MOSQUITTO
+from bench.figures import Figure, at_most
+from bench.fleet.outcomes import PhaseOutcome, RunOutcome
+
+COMPARED_PHASES = ("arrival", "return")
+_TIMES_THE_PEER = 6.0
+_TIMES_THE_BEST_PACE = 1.3
+_SHARE_OF_RELEASE_CPU = {"arrival": 0.75, "return": 0.6}
+_BYSTANDER_P99_SECONDS = 1.0
+_DISRUPTIONS = ("kill", "restart", "rolling")
+"""These end connections, and interrupt the bystander's path."""
+
+
+def variant_figures(variant: str, ours: RunOutcome, peer: RunOutcome | None) -> Iterator[Figure]:
+    """Each phase of a variant, and its losses."""
+    for name, phase in ours.phases.items():
+        yield from _phase_figures(f"{variant}, {name}", name, phase, peer.phases.get(name) if peer else None)
+    counts: dict[str, Callable[[RunOutcome], int]] = {
+        "acknowledged messages lost": lambda run: run.lost_readings + (run.lost_commands or 0),
+        "retained statuses that stay offline": lambda run: run.wrong_statuses,
+    }
+    for name, count in counts.items():
+        yield Figure(
+            f"{variant}: {name}", count(ours), "", at_most(0), {MOSQUITTO: count(peer)} if peer else {}
+        )
+
+
+def pace_figures(storm: RunOutcome, paced: Mapping[int, RunOutcome]) -> Iterator[Figure]:
+    """The storm's times, divided by those at the best pace at which all devices got in."""
+    for name in COMPARED_PHASES:
+        times = {pace: phase.seconds for pace, run in paced.items() if (phase := run.completed(name))}
+        phase = storm.completed(name)
+        ratio = phase.seconds / min(times.values()) if phase and times else None
+        note = ", ".join(
+            f"{pace}/s: " + (f"{times[pace]:.1f} s" if pace in times else "failed") for pace in paced
+        )
+        yield Figure(
+            f"{name} against the best fixed pace", ratio, "×", at_most(_TIMES_THE_BEST_PACE), note=note
+        )
+
+
+def release_figures(commit: str, ours: RunOutcome, release: RunOutcome) -> Iterator[Figure]:
+    """The stack's CPU for each device, divided by a release's."""
+    for name, target in _SHARE_OF_RELEASE_CPU.items():
+        new, old = ours.completed(name), release.completed(name)
+        ratio, note = None, "devices were missing"
+        if new and old:
+            ratio = new.total_cpu_ms / old.total_cpu_ms
+            note = f"{new.total_cpu_ms:.2f} against {old.total_cpu_ms:.2f} ms"
+            if new.attempts.given_up or old.attempts.given_up:
+                note += "; devices gave up, so the pace was too high"
+        yield Figure(f"{name}: CPU per device against {commit}", ratio, "×", at_most(target), note=note)
+
+
+def _phase_figures(title: str, name: str, ours: PhaseOutcome, peer: PhaseOutcome | None) -> Iterator[Figure]:
+    def figure(
+        what: str, value: Callable[[PhaseOutcome], float], unit: str, limit: float | None, note: str = ""
+    ) -> Figure:
+        target = None if limit is None else at_most(limit)
+        peers = {MOSQUITTO: value(peer)} if peer else {}
+        return Figure(f"{title}: {what}", value(ours), unit, target, peers, note)
+
+    if name != "quiet":
+        is_compared = name in COMPARED_PHASES and not ours.missing
+        limit = _TIMES_THE_PEER * peer.seconds if is_compared and peer and not peer.missing else None
+        yield figure(
+            "until the limit" if ours.missing else "all devices", lambda one: one.seconds, "s", limit
+        )
+    yield figure("devices missing", lambda one: one.missing, "", 0, ours.attempts_text)
+    yield figure("CPU per device", lambda one: one.total_cpu_ms, "ms", None, ours.cpu_text)
+    limit = None if name in _DISRUPTIONS else _BYSTANDER_P99_SECONDS
+    yield figure("bystander's p99", lambda one: one.bystander.p99, "s", limit, ours.bystander_text)

@@ -1,0 +1,121 @@
+"""One network connection that carries MQTT packets, over TCP, TLS or WebSocket."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import cast
+
+from bench.fleet import packets, websocket
+from bench.fleet.options import Transport
+
+HOST = "127.0.0.1"
+
+
+@dataclass(frozen=True)
+class Listeners:
+    """Where and how clients connect, on the loopback address."""
+
+    ports: Sequence[int]
+    """One for each node."""
+    transport: Transport = "tcp"
+    authority: str | None = None
+    """The CA's PEM file, for TLS."""
+    needs_login: bool = False
+
+    @cached_property
+    def tls(self) -> ssl.SSLContext | None:
+        """The clients' context. They resume no TLS session."""
+        return ssl.create_default_context(cafile=self.authority) if self.transport == "tls" else None
+
+
+class Link(asyncio.Protocol):
+    """Sends a CONNECT as soon as it can, and passes on what arrives."""
+
+    def __init__(
+        self, connect: bytes, on_packet: Callable[[int, bytes], None], on_lost: Callable[[], None]
+    ) -> None:
+        """`on_packet` gets each packet's first byte and body. Neither callback is called after `abort`."""
+        self._connect = connect
+        self._on_packet = on_packet
+        self._on_lost = on_lost
+        self._transport: asyncio.Transport | None = None
+        self._is_ended = False
+        self._partial_packet = b""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Begin, unless the client has given up meanwhile."""
+        self._transport = cast(asyncio.Transport, transport)
+        if self._is_ended:
+            self._transport.abort()
+        else:
+            self._begin()
+
+    def data_received(self, data: bytes) -> None:
+        """Pass on the whole packets."""
+        found, self._partial_packet = packets.split(self._partial_packet + data)
+        for first_byte, body in found:
+            if not self._is_ended:
+                self._on_packet(first_byte, body)
+
+    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - asyncio's signature
+        """Report the loss once."""
+        if not self._is_ended:
+            self.abort()
+            self._on_lost()
+
+    def send(self, data: bytes) -> None:
+        """Send MQTT packets; they are dropped if the connection is closing."""
+        self._write(data)
+
+    def abort(self) -> None:
+        """Close the socket without a DISCONNECT."""
+        self._is_ended = True
+        if self._transport is not None:
+            self._transport.abort()
+            self._transport = None
+
+    def _begin(self) -> None:
+        self._write(self._connect)
+
+    def _write(self, data: bytes) -> None:
+        if self._transport is not None and not self._transport.is_closing():
+            self._transport.write(data)
+
+
+class WebSocketLink(Link):
+    """A link that upgrades to WebSocket before its CONNECT."""
+
+    _is_upgraded = False
+    _unread = b""
+
+    def data_received(self, data: bytes) -> None:
+        """Read the answer to the upgrade, then frames."""
+        self._unread += data
+        if not self._is_upgraded:
+            answer, end, rest = self._unread.partition(b"\r\n\r\n")
+            if not end:
+                return
+            if not answer.startswith(b"HTTP/1.1 101"):
+                self.connection_lost(None)
+                return
+            self._is_upgraded, self._unread = True, rest
+            self.send(self._connect)
+        frames, self._unread = websocket.split(self._unread)
+        for opcode, payload in frames:
+            if opcode in (websocket.BINARY, websocket.CONTINUATION):
+                super().data_received(payload)
+            elif opcode == websocket.PING:
+                self._write(websocket.frame(payload, websocket.PONG))
+            elif opcode == websocket.CLOSE:
+                self.connection_lost(None)
+
+    def send(self, data: bytes) -> None:
+        """Send MQTT packets in one frame."""
+        self._write(websocket.frame(data))
+
+    def _begin(self) -> None:
+        self._write(websocket.UPGRADE)

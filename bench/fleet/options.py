@@ -1,0 +1,85 @@
+"""What a run of the `fleet` bench includes. Plain data, no I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+Transport = Literal["tcp", "tls", "websocket"]
+PasswordHash = Literal["bcrypt", "pbkdf2"]
+
+
+@dataclass(frozen=True)
+class Variant:
+    """How the devices connect."""
+
+    patience: float = 10.0
+    """Seconds that a device waits for TCP, TLS and the CONNACK together."""
+    transport: Transport = "tcp"
+    hashing: PasswordHash | None = None
+    """How SluiceMQ stores the passwords; None for anonymous devices."""
+    edges: int = 0
+    """If there are any, all clients connect to them."""
+
+
+VARIANTS = {
+    "plain": Variant(),
+    "impatient": Variant(patience=5.0),
+    "tls": Variant(transport="tls", hashing="bcrypt"),
+    "tls-pbkdf2": Variant(transport="tls", hashing="pbkdf2"),
+    "websocket": Variant(transport="websocket"),
+    "edges": Variant(edges=2),
+}
+PHASES = (
+    "arrival",
+    "quiet",
+    "broadcast",
+    "broadcasts",
+    "commands",
+    "return",
+    "queued",
+    "kill",
+    "restart",
+    "rolling",
+)
+COMPARISONS = ("pace", "release")
+
+
+@dataclass(frozen=True)
+class FleetOptions:
+    """The `--fleet-*` options."""
+
+    devices: int = 15_000
+    variants: tuple[str, ...] = tuple(VARIANTS)
+    phases: tuple[str, ...] = PHASES
+    """In this order, after `arrival`, which always runs."""
+    comparisons: tuple[str, ...] = COMPARISONS
+    has_peer: bool = True
+    limit: float = 600.0
+    """Seconds after which a phase ends, although devices are missing."""
+    paces: tuple[int, ...] = (200, 300, 450)
+    """Devices a second, for the comparison `pace`."""
+    release: str = "00262d46"
+    """The commit for the comparison `release`."""
+    release_pace: int = 100
+    """Devices a second; the release must be able to follow."""
+
+
+def chosen(text: str, known: tuple[str, ...]) -> tuple[str, ...]:
+    """The names in a list that commas separate; `all` and `none` stand for all and none of `known`.
+
+    Raises:
+        ValueError: A name is unknown.
+    """
+    names = {"all": known, "none": ()}.get(text, tuple(text.split(",")))
+    if unknown := [name for name in names if name not in known]:
+        raise ValueError(f"unknown name {unknown[0]!r}: choose from {', '.join(known)}, all or none")
+    return names
+
+
+def paces_in(text: str) -> tuple[int, ...]:
+    """The numbers in a list that commas separate; raises `ValueError` unless all are positive integers."""
+    words = text.split(",")
+    if not all(word.isdecimal() and int(word) for word in words):
+        raise ValueError(f"{text!r} is not a list of paces: give devices a second, such as 200,300")
+    return tuple(map(int, words))

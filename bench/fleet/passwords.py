@@ -1,0 +1,44 @@
+"""Credentials for a whole fleet, created in seconds. Every client still costs the broker a check of its own."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from base64 import b64encode
+from collections.abc import Sequence
+from pathlib import Path
+
+import bcrypt
+
+from bench.fleet.options import PasswordHash
+
+_COMMON_PART = "a fleet's password".ljust(72, ".")
+"""bcrypt reads only the first 72 bytes, so one hash fits every password. The passwords differ after them, and the
+broker remembers a check by the whole password: no client's check spares another's.
+"""
+_BCRYPT_COST = 8  # three quarters of the CPU time of SluiceMQ's own Argon2id hashes; 9 would take more
+_PBKDF2_ITERATIONS, _SALT_BYTES = 101, 12  # as in mosquitto_passwd
+
+
+def password_of(user: str) -> str:
+    """A client's password. Its user name is its client id."""
+    return _COMMON_PART + user
+
+
+def hashes_of(users: Sequence[str], algorithm: PasswordHash) -> dict[str, str]:
+    """Each user's password hash, as another broker would export it."""
+    if algorithm == "bcrypt":
+        hashed = bcrypt.hashpw(_COMMON_PART.encode(), bcrypt.gensalt(_BCRYPT_COST))
+        return dict.fromkeys(users, hashed.decode())
+    return {user: _pbkdf2_hash(password_of(user)) for user in users}
+
+
+def write_password_file(file: Path, users: Sequence[str]) -> None:
+    """Write Mosquitto's `password_file`."""
+    file.write_text("".join(f"{user}:{hashed}\n" for user, hashed in hashes_of(users, "pbkdf2").items()))
+
+
+def _pbkdf2_hash(password: str) -> str:
+    salt = os.urandom(_SALT_BYTES)
+    digest = hashlib.pbkdf2_hmac("sha512", password.encode(), salt, _PBKDF2_ITERATIONS)
+    return f"$7${_PBKDF2_ITERATIONS}${b64encode(salt).decode()}${b64encode(digest).decode()}"
