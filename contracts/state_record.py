@@ -115,6 +115,18 @@ class SpoolState:
 
 
 @dataclass(frozen=True, slots=True)
+class AdmissionState:
+    """A node's connects."""
+
+    waiting: int = 0
+    """Clients that wait for their turn, including some that have left."""
+    longest_wait_s: float = 0.0
+    in_progress: int = 0
+    limit: int = 0
+    """How many may be in progress at the moment."""
+
+
+@dataclass(frozen=True, slots=True)
 class GatewayState:
     """A node of any role. A coordinator has no listeners; an edge has no `router` and `share_strategies`."""
 
@@ -165,6 +177,8 @@ class GatewayState:
     """Disconnects per second; 0 if it is not draining, null from a coordinator or an older release."""
     quotas: tuple[QuotaUsage, ...] = ()
     """Those that are nearly full."""
+    admission: AdmissionState | None = None
+    """Null from a coordinator or an older release."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,11 +30,15 @@ class Counters:
     connections: int = 0
     """TCP connections accepted, after any TLS handshake and PROXY header."""
     connections_over_limit: int = 0
-    """TCP connections closed because their listener was full."""
+    """TCP connections closed because their listener was full, or the process had no descriptor to spare."""
     connections_over_rate: int = 0
     """TCP connections closed because their address exceeded its connection rate."""
     failed_handshakes: int = 0
     """TCP connections whose TLS handshake or PROXY header failed or timed out."""
+    connects_turned_away: int = 0
+    """Clients closed without a CONNACK because the node was busy, stopping or cut off from Kafka."""
+    connects_abandoned: int = 0
+    """Clients that left while they waited for their turn."""
     connects: int = 0
     """MQTT connections accepted."""
     refused: int = 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.pipeline import DeliveryPipeline
@@ -42,6 +43,7 @@ class ConnectionEvents:
         self,
         context: EdgeContext,
         watchdog: StallWatchdog,
+        admission: ConnectAdmission,
         access: Access | RetriedAccess | None,
         sessions: Clients | SpoolingClients,
         drain: Drain,
@@ -55,6 +57,7 @@ class ConnectionEvents:
         self._counters, self._rules = context.counters, context.config.auto_subscribe
         self._watchdog, self._access, self._sessions, self._clients = watchdog, access, sessions, clients
         self._publishing, self._subscribing, self._drain = publishing, subscribing, drain
+        self._admission = admission
         self.publish_received = publishing.admission.publish
         self._rates, self._retained = delivery.rates, retained
         self._drain_budget = context.config.max_held_bytes
@@ -69,6 +72,11 @@ class ConnectionEvents:
         self._counters.connections += 1
 
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
+        """Wait for a place."""
+        start = partial(self._connect, connection, event)
+        self._admission.connect_received(connection, event.packet.client_id, start)
+
+    def _connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Authenticate the client if required, then request its session."""
         if self._drain.rate:
             self._counters.refused += 1

@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from contracts.link.leases import LeaseExpired
+from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connection_events import ConnectionEvents
 from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.connections.registry import ConnectionRegistry
@@ -15,6 +16,7 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.connections.unsent import UnsentBudget
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.pipeline import DeliveryPipeline
+from edge.gateway.limits.rate import Rate
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.monitoring.client_events import ClientEvents
@@ -25,8 +27,9 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.announcements import announce
-from telemetry.node.indicators import Indicators, quota_indicators
+from telemetry.node.indicators import Indicators, admission_indicators, quota_indicators
 from telemetry.stall_watchdog import StallWatchdog, freeze_limit
 
 if TYPE_CHECKING:
@@ -83,10 +86,12 @@ class Edge:
         link.listen(LeaseExpired, lambda _: self.sessions.clients.fence_all())
         self._access = self._open_access()
 
+        admission = ConnectAdmission(counters, Rate(config.connection_windows), round_trip(config.connection))
         clients = ClientEvents(context)
         handler = ConnectionEvents(
             context,
             watchdog,
+            admission,
             self._access,
             self.sessions.clients,
             self.sessions.drain,
@@ -106,8 +111,9 @@ class Edge:
             tracing,
             budget,
         )
-        self.listeners = Listeners(config, connect, counters, config.max_packet_size, config.connection_rates)
+        self.listeners = Listeners(config, connect, counters, admission)
         drain = self.sessions.drain
+        link_indicators |= admission_indicators(counters, admission.state)
         link_indicators |= quota_indicators(counters, subscription=self.subscribing.quota.usage)
         link_indicators |= Indicators(
             counters,

@@ -17,6 +17,10 @@ _TIMEOUT = 2.0  # seconds; a busier event loop is reported with its previous val
 
 GAUGES = {
     "connections": "Connected clients.",
+    "connects_waiting": "Clients that wait for their turn to connect, including some that have left.",
+    "connect_longest_wait_seconds": "How long the oldest of them has waited.",
+    "connects_in_progress": "Connects between their turn and their first SUBACK.",
+    "connect_limit": "How many connects may be in progress; the node adjusts it.",
     "subscriptions": "Subscriptions of connected clients.",
     "retained_messages": "Topics with a retained message; the same on all coordinators.",
     "retained_quota_ratio": "The used part of the fuller quota of retained messages.",

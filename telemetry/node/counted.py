@@ -38,6 +38,12 @@ COUNTED = (
         },
         "reason",
     ),
+    Counted(
+        "connects_dropped",
+        "Connects that ended without a CONNACK because the node was busy, stopping or cut off from Kafka.",
+        {"turned_away": "connects_turned_away", "abandoned": "connects_abandoned"},
+        "reason",
+    ),
     Counted("clients_accepted", "MQTT connections accepted.", "connects"),
     Counted("clients_refused", "CONNECTs rejected.", "refused"),
     Counted(

@@ -10,6 +10,7 @@ from typing import Any
 from prometheus_client.registry import Collector
 
 from contracts.quotas import QuotaUsage
+from contracts.state_record import AdmissionState
 from telemetry.counters import Counters
 from telemetry.health import Check
 
@@ -51,6 +52,20 @@ def round_trip_indicators(counters: Counters, seconds: Callable[[], float]) -> I
         counters,
         gauges={"kafka_round_trip_seconds": seconds},
         status={"kafka_round_trip_ms": lambda: round(1_000 * seconds(), 1)},
+    )
+
+
+def admission_indicators(counters: Counters, state: Callable[[], AdmissionState]) -> Indicators:
+    """The connects that wait or are in progress. They are no check, because a busy node is still ready (I21)."""
+    return Indicators(
+        counters,
+        gauges={
+            "connects_waiting": lambda: state().waiting,
+            "connect_longest_wait_seconds": lambda: state().longest_wait_s,
+            "connects_in_progress": lambda: state().in_progress,
+            "connect_limit": lambda: state().limit,
+        },
+        status={"admission": state},
     )
 
 

@@ -54,7 +54,7 @@ def test_golden_bytes() -> None:
         b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[],'
         b'"unauthenticated_listeners":[],'
         b'"role":"combined","coordinator":null,"peak_connections":0,"spool":null,"kafka_round_trip_ms":null,'
-        b'"settings":null,"store_id":null,"sessions":null,"drain_rate":null,"quotas":[]}'
+        b'"settings":null,"store_id":null,"sessions":null,"drain_rate":null,"quotas":[],"admission":null}'
     )
     key, value = state_record.encode(ROUTER)
     assert key == b"router"

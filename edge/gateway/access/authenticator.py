@@ -79,7 +79,7 @@ class Authenticator:
         attempt = _attempt(connection, packet)
         chain = self._chain
         if self._is_closed:
-            connection.reject(ReasonCode.SERVER_SHUTTING_DOWN)
+            connection.turn_away()
             return
         if self._is_blocked(connection, attempt):
             return
@@ -89,9 +89,7 @@ class Authenticator:
             self._entry.accept(connection, event)
             return
         if len(self._pending) >= self._entry.most_at_a_time:
-            self._reject(
-                connection, attempt, ReasonCode.SERVER_UNAVAILABLE, "too many pending authentications"
-            )
+            connection.turn_away()
             return
         self._arrivals.setdefault(connection.client_id, []).append(connection)
         task = asyncio.get_running_loop().create_task(self._authenticate(connection, event, attempt))
@@ -114,11 +112,11 @@ class Authenticator:
         task.add_done_callback(self._closing.discard)
 
     async def close(self) -> None:
-        """Reject pending and future CONNECTs."""
+        """Turn away pending and future CONNECTs."""
         self._is_closed = True
         tasks = list(self._pending.values())
         for connection in list(self._pending):
-            connection.reject(ReasonCode.SERVER_SHUTTING_DOWN)
+            connection.turn_away()
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)

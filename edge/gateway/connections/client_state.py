@@ -43,6 +43,7 @@ class ClientState:
         "client_id",
         "client_rate",
         "client_type",
+        "connect_sent_at",
         "credentials",
         "feed",
         "handle",
@@ -74,6 +75,8 @@ class ClientState:
         self.id = ""
         """The connection id; empty until it requests a session."""
         self.client_id = ""
+        self.connect_sent_at = 0.0
+        """When its CONNECT reached this node, by `time.monotonic`; it may have waited since."""
         self.headers: Headers = []
         """The headers that all its publish records begin with."""
         self.has_published = False

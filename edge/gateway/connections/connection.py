@@ -85,6 +85,7 @@ class Connection(ClientState, asyncio.Protocol):
         "is_slow",
         "left",
         "max_unsent_bytes",
+        "on_flush",
         "origin",
     )
 
@@ -113,6 +114,8 @@ class Connection(ClientState, asyncio.Protocol):
         """The client's host and port: from a trusted PROXY header, or else from the socket at CONNECT."""
         self.left: Callable[[Connection], None] | None = None
         """Called when the socket has closed, for the connection limit."""
+        self.on_flush: Callable[[], None] | None = None
+        """Called after each change, while the admission follows its connect."""
         self._handler = handler
         self._outbox = outbox
         self._tracing = tracing
@@ -315,6 +318,8 @@ class Connection(ClientState, asyncio.Protocol):
                 self._limit_backlog()
         if core.has_backlog and core.can_resume(publishes_durable=not self.held_bytes):
             self._loop.call_soon(self._advance)
+        if self.on_flush is not None:
+            self.on_flush()
         if transport is None or transport.is_closing():
             if core.is_draining:
                 core.data_to_send()  # Deliveries must not accumulate for a client that is gone.
@@ -424,6 +429,11 @@ class Connection(ClientState, asyncio.Protocol):
             self._initial = self._initial or InitialMessages(self)
             self._initial.add(progress)
 
+    @property
+    def has_initial_messages(self) -> bool:
+        """Whether some of those are still unsent."""
+        return self._initial is not None
+
     def postpone_answer(self, answer: Callable[[], None]) -> bool:
         """Whether a SUBACK or UNSUBACK must wait for such messages. If so, `answer` is called when it need not."""
         if (
@@ -452,6 +462,11 @@ class Connection(ClientState, asyncio.Protocol):
         """Reject a pending CONNECT."""
         self.core.reject(reason)
         self.react()
+
+    def turn_away(self) -> None:
+        """Close it without a CONNACK, for a cause that will pass. Some clients never retry after a refusal."""
+        self._outbox.counters.connects_turned_away += 1
+        self.disconnect(ReasonCode.SERVER_BUSY)
 
     def disconnect_soon(self, reason: ReasonCode) -> None:
         """Disconnect in the next loop iteration; for callers that iterate over connections."""

@@ -9,7 +9,6 @@ from pydantic import field_validator
 from configuration.rates import Window, parse_windows
 from configuration.sections.limits import LimitSection
 from contracts.session_event import NEVER
-from edge.gateway.limits.connection_rates import ConnectionRates
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 
@@ -67,10 +66,14 @@ class LimitSettings(LimitSection):
         return parse_windows(self.total_rate_config) if self.total_rate_enabled else ()
 
     @property
-    def connection_rates(self) -> ConnectionRates | None:
-        """The limits on new connections; None if there are none."""
-        all_together, of_address = parse_windows(self.connection_rate), parse_windows(self.address_rate)
-        return ConnectionRates(all_together, of_address) if all_together or of_address else None
+    def connection_windows(self) -> tuple[Window, ...]:
+        """New connections of the whole gateway."""
+        return parse_windows(self.connection_rate)
+
+    @property
+    def address_windows(self) -> tuple[Window, ...]:
+        """New connections per address."""
+        return parse_windows(self.address_rate)
 
     @property
     def longest_sessions(self) -> ExpiryLimits:

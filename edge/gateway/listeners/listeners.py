@@ -5,21 +5,23 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
-from edge.gateway.limits.connection_rates import ConnectionRates
+from edge.gateway.limits.address_rates import AddressRates
 from edge.gateway.listeners.certificates import Certificates
+from edge.gateway.listeners.descriptors import DescriptorBudget
 from edge.gateway.listeners.expiry import ExpiryCollector
-from edge.gateway.listeners.guarded_port import GuardedPort, Guards
-from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
+from edge.gateway.listeners.guarded_port import GuardedPort, Guards, Shell
+from edge.gateway.listeners.settings import WEBSOCKET_PATH
 from edge.gateway.listeners.websocket import WebSocket
+from edge.gateway.settings.config import GatewayConfig
 from telemetry.counters import Counters
 
 _BACKLOG = 4096  # pending connections; a failed node's clients all arrive at once
-Shell = Callable[[], tuple[Connection, asyncio.Protocol]]
 
 
 class Listeners:
-    """Opens and closes the ports, and calls `connection` for each accepted socket.
+    """Opens and closes the ports, and calls `connection` for each socket that the admission opens.
 
     Raises:
         CertificateFilesError: A TLS listener has no usable certificate.
@@ -27,19 +29,20 @@ class Listeners:
 
     def __init__(
         self,
-        config: ListenerSettings,
+        config: GatewayConfig,
         connection: Callable[[], Connection],
         counters: Counters,
-        max_packet_size: int,
-        rates: ConnectionRates | None = None,
+        admission: ConnectAdmission,
     ) -> None:
         self._config = config
         self._connection = connection
         self._counters = counters
-        self._open: list[asyncio.Server | GuardedPort] = []
+        self._admission = admission
+        self._open: list[GuardedPort] = []
+        self.descriptors = DescriptorBudget(self._open, admission, counters)
         self._watch: asyncio.TimerHandle | None = None
         # Twice a packet, so that a slightly oversize one gets the MQTT reason code 0x95.
-        self._maximum_message_size = 2 * max_packet_size
+        self._maximum_message_size = 2 * config.max_packet_size
         self.tcp: tuple[str, int] = (config.host, config.port)
         """The TCP listener's address, if it is enabled."""
         self.websocket: tuple[str, int] | None = None
@@ -51,8 +54,8 @@ class Listeners:
         certificates = config.load_certificates()
         self._certificates = list(certificates.values())
         self.expiries = ExpiryCollector(lambda: {name: one.expiries for name, one in certificates.items()})
-        self._rates = rates
-        self._guards_of_tcp = self._guards(config.tcp_proxied, config.tcp_max_connections)
+        self._rates = AddressRates(config.address_windows) if config.address_windows else None
+        self._guards_of_tcp = self._guards(config.tcp_proxied, config.tcp_max_connections, is_plain=True)
         self._guards_of_websocket = self._guards(config.ws_proxied, config.ws_max_connections)
         self._guards_of_tls = self._guards_of_wss = None
         if config.tls_enabled:
@@ -99,9 +102,10 @@ class Listeners:
         return {kind: f"{where[0]}:{where[1]}" for kind, where in found.items() if where is not None}
 
     def close(self) -> None:
-        """Stop accepting. Established connections stay."""
+        """Stop accepting, and close the clients that wait. Established connections stay."""
         for each in self._open:
             each.close()
+        self._admission.close()
         if self._watch:
             self._watch.cancel()
 
@@ -125,11 +129,25 @@ class Listeners:
         self._schedule_reload()
 
     def _guards(
-        self, own_proxied: bool | None, maximum: int, certificates: Certificates | None = None
+        self,
+        own_proxied: bool | None,
+        maximum: int,
+        certificates: Certificates | None = None,
+        *,
+        is_plain: bool = False,
     ) -> Guards:
         config = self._config
+        is_proxied = config.is_proxied(own_proxied)
         return Guards(
-            config.handshake_timeout, certificates, config.is_proxied(own_proxied), maximum, self._rates
+            handshake_timeout=config.handshake_timeout,
+            silence_timeout=config.handshake_timeout
+            if certificates or is_proxied
+            else config.connect_timeout,
+            is_plain=is_plain,
+            certificates=certificates,
+            is_proxied=is_proxied,
+            max_connections=maximum,
+            rates=self._rates,
         )
 
     def _shell(self) -> tuple[Connection, asyncio.Protocol]:
@@ -141,19 +159,13 @@ class Listeners:
         return connection, WebSocket(connection, self._maximum_message_size)
 
     async def _listen(self, shell: Shell, host: str, port: int, guards: Guards) -> tuple[str, int]:
+        guarded = GuardedPort(guards, shell, self._counters, self._admission, self.descriptors.make_room)
+        self._open.append(guarded)
         try:
-            if guards:
-                guarded = GuardedPort(guards, shell, self._counters)
-                self._open.append(guarded)
-                return await guarded.open(host, port, _BACKLOG)
-            loop = asyncio.get_running_loop()
-            server = await loop.create_server(lambda: shell()[1], host, port, backlog=_BACKLOG)
+            return await guarded.open(host, port, _BACKLOG)
         except OSError as error:
             self.close()
             raise OSError(error.errno, error.strerror, f"{host}:{port}") from error
-        self._open.append(server)
-        opened: tuple[str, int] = server.sockets[0].getsockname()[:2]
-        return opened
 
 
 def _address_fields(address: tuple[str, int]) -> dict[str, object]:

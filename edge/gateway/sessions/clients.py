@@ -39,10 +39,14 @@ from sluicemq.kafka.timeouts import round_trip
 log = logging.getLogger(__name__)
 
 GRANT_TIMEOUT = 30.0
-"""Seconds that a CONNECT waits for the owner before it is rejected with Server unavailable."""
+"""Seconds that a CONNECT waits for the owner before its connection is closed."""
 _GRANT_ROUND_TRIPS = 20  # by which a slow Kafka extends that
 _STALLED = 3.0  # seconds without progress after which a remote link counts as stalled
 _SWEEP = 1.0  # seconds between checks of the waiting CONNECTs
+_OVERTAKEN = 1.0  # seconds; CONNECTs that arrive closer together take effect in the order of their turns
+_TEMPORARY = frozenset(
+    {ReasonCode.SERVER_UNAVAILABLE, ReasonCode.SERVER_BUSY, ReasonCode.SERVER_SHUTTING_DOWN}
+)
 # A rejected login, a takeover, a timeout or a shutdown also has a failing code, but breaks no rule of MQTT.
 _VIOLATIONS = frozenset(
     {
@@ -67,7 +71,7 @@ class Spooling(Protocol):
 
     @property
     def is_congested(self) -> bool:
-        """Whether to reject a CONNECT."""
+        """Whether to turn a CONNECT away."""
 
     def may_request(self, client_id: str) -> bool:
         """Whether a client's next connection may ask its owner now."""
@@ -113,15 +117,20 @@ class Clients:
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Request the session of an authenticated client."""
         if self._is_congested():
-            self._reject(connection, ReasonCode.SERVER_UNAVAILABLE)
+            connection.turn_away()
             return
         handle = self._policy.apply(connection, event.packet)
         if isinstance(handle, ReasonCode):
             self._reject(connection, handle)
             return
+        handle.connected_at = connection.connect_sent_at or handle.connected_at
+        others = self._registry.queue(handle.client_id)
+        if others and _is_superseded(connection, handle, others[-1]):
+            connection.turn_away()
+            return
         connection.core.keep_connect()  # It changes the session, even if the client closes before CONNACK (I15).
-        if older := self._registry.queue(handle.client_id):
-            self._take_over(older[-1])
+        if others:
+            self._take_over(others[-1])
         self._registry.add(connection, handle)
         self._waiting_since[handle] = self._loop.time()
         if self._sweeper is None:
@@ -290,6 +299,8 @@ class Clients:
             return
         if self._spooling is not None and connection.core.state is State.CONNECTED:
             self._spooling.disconnect(connection, reason)
+        elif handle.phase in (Phase.HELD, Phase.REQUESTED) and reason in _TEMPORARY:
+            connection.turn_away()
         elif handle.phase in (Phase.HELD, Phase.REQUESTED):
             connection.reject(reason)
         elif handle.phase is Phase.CONNECTED:
@@ -344,8 +355,8 @@ class Clients:
         for connection, since in [(self._registry[one], at) for one, at in self._waiting_since.items()]:
             # A client that has left may be at another node by now; its late CONNECT must not take that over (I14).
             has_left = is_stalled and connection.core.is_draining and not connection.core.backlog_bytes
-            if since < oldest or has_left:
-                self._reject(connection, ReasonCode.SERVER_UNAVAILABLE)
+            if (since < oldest or has_left) and connection.handle is not None:
+                self.end(connection.handle, ReasonCode.SERVER_UNAVAILABLE)
         self._sweeper = self._loop.call_later(_SWEEP, self._sweep) if self._waiting_since else None
 
     def _reject(self, connection: Connection, reason: ReasonCode) -> None:
@@ -406,6 +417,11 @@ class Clients:
 def end_reason(connection: Connection, event: ConnectionEnded) -> str:
     """The `reason` in the presence message of an accepted connection's end."""
     return NODE_LOST if connection.is_fenced else reason_name(event.reason_code)
+
+
+def _is_superseded(connection: Connection, handle: SessionHandle, other: SessionHandle) -> bool:
+    """Whether a bare CONNECT has waited while its client connected again. Its socket may still look open."""
+    return other.connected_at - handle.connected_at > _OVERTAKEN and not connection.core.backlog_bytes
 
 
 def _stored_history(connection: Connection) -> StoredHistory | None:

@@ -150,6 +150,12 @@ class Guarded(Harness):
         assert code is not None
         return code
 
+    async def is_closed_unanswered(self, connection: Connection) -> bool:
+        """Wait for a connection's end; whether it was sent nothing."""
+        await until(lambda: self.state(connection) is State.CLOSED)
+        connection.flush()
+        return not self.sockets[connection].sent
+
     async def farewell(self, connection: Connection) -> int:
         """The reason code of the DISCONNECT that a connection is sent."""
         packet = await self.packet(connection)

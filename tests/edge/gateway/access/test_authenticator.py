@@ -170,28 +170,28 @@ async def test_expired_credentials_are_rejected() -> None:
     assert harness.said == []
 
 
-async def test_shutdown_rejects_clients_awaiting_authentication() -> None:
+async def test_shutdown_closes_clients_awaiting_authentication() -> None:
     provider = FakeProvider()
     harness = Guarded(provider)
     connection = harness.connect()
     await provider.until_asked(1)
     await harness.access.close()
-    assert await harness.code(connection) == ReasonCode.SERVER_UNAVAILABLE
+    assert await harness.is_closed_unanswered(connection)
     assert provider.was_cancelled.is_set()
     late = harness.connect("late")
-    assert await harness.code(late) == ReasonCode.SERVER_UNAVAILABLE
+    assert await harness.is_closed_unanswered(late)
     assert len(provider.asked) == 1
 
 
-@pytest.mark.parametrize(("version", "code"), [(V5, 0x88), (V3_1_1, 3)])
-async def test_concurrent_authentications_are_limited(version: ProtocolVersion, code: int) -> None:
+@pytest.mark.parametrize("version", [V5, V3_1_1])
+async def test_concurrent_authentications_are_limited(version: ProtocolVersion) -> None:
     provider = FakeProvider()
     harness = Guarded(provider)
     authenticator = harness.access._authenticator
     authenticator._entry = replace(authenticator._entry, most_at_a_time=2)
     first, _ = harness.connect("a"), harness.connect("b")
     await provider.until_asked(2)
-    assert await harness.code(harness.connect("c", version)) == code
+    assert await harness.is_closed_unanswered(harness.connect("c", version))
     first.eof_received()
     await until(lambda: len(authenticator._pending) == 1)
     harness.connect("c", version)

@@ -19,10 +19,10 @@ def test_by_default_sessions_are_limited_and_rates_are_not() -> None:
     plain = config()
     rates = (plain.incoming_rate, plain.outgoing_rate, plain.stored_rate, plain.total_rate)
     assert rates == ((), (), (), ())
-    assert (plain.sessions_limit, plain.applications_limit, plain.connection_rates) == (
+    assert (plain.sessions_limit, plain.applications_limit, plain.connection_windows) == (
         5_000_000,
         50_000,
-        None,
+        (),
     )
     assert plain.longest_sessions == ExpiryLimits(604_800, 604_800)
 
@@ -49,7 +49,7 @@ def test_limits_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> No
     assert [window.count for window in rates] == [1, 2, 3, 4]
     assert (given.sessions_limit, given.applications_limit) == (7, 8)
     assert given.longest_sessions == ExpiryLimits(NEVER, 9)
-    assert given.connection_rates is not None
+    assert (given.connection_windows, given.address_windows) == ((Window(5, 1),), (Window(6, 1),))
 
 
 @pytest.mark.parametrize("field", ["incoming_rate_config", "total_rate_config", "address_rate"])

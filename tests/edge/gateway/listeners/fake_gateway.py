@@ -8,7 +8,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, TypeVar, cast
 
+from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection, Outbox
+from edge.gateway.limits.rate import Rate
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.listeners.websocket import WebSocket
 from edge.gateway.settings.config import GatewayConfig
@@ -24,6 +26,7 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.counters import Counters
 
 T = TypeVar("T")
@@ -63,6 +66,7 @@ class FakeGateway:
     arrived: Callable[[Connection], None] | None = None
     """Called when a client is accepted."""
     port: int = 0
+    admission: ConnectAdmission | None = None
 
     def over_tcp(self) -> Connection:
         """The protocol object for a new client."""
@@ -78,7 +82,14 @@ class FakeGateway:
     def opened(self) -> None:
         self.counters.connections += 1
 
-    def connect_received(self, connection: Connection, event: ConnectReceived) -> None:  # noqa: ARG002
+    def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
+        client_id = event.packet.client_id
+        if self.admission is None:
+            self.start(connection, client_id)
+        else:
+            self.admission.connect_received(connection, client_id, lambda: self.start(connection, client_id))
+
+    def start(self, connection: Connection, _client_id: str) -> None:
         self.inside.append(connection)
         connection.core.accept()
         connection.accepted()
@@ -126,9 +137,11 @@ async def open_listeners(**settings: Any) -> AsyncIterator[tuple[FakeGateway, Li
     ports = {"port": 0, "tls_port": 0, "ws_port": 0, "wss_port": 0}
     config = GatewayConfig(node="gw1", kafka="none", **(ports | settings))
     fake_gateway = FakeGateway(ServerLimits(connect_timeout=config.connect_timeout))
-    listeners = Listeners(
-        config, fake_gateway.over_tcp, fake_gateway.counters, config.max_packet_size, config.connection_rates
+    fake_gateway.outbox.counters = fake_gateway.counters
+    admission = fake_gateway.admission = ConnectAdmission(
+        fake_gateway.counters, Rate(config.connection_windows), RoundTrip(10)
     )
+    listeners = Listeners(config, fake_gateway.over_tcp, fake_gateway.counters, admission)
     await listeners.open()
     try:
         yield fake_gateway, listeners

@@ -519,3 +519,22 @@ async def test_the_keep_alive_starts_at_the_connack(monkeypatch: pytest.MonkeyPa
         patch.setattr(loop, "time", lambda: granted_at)
         harness.grant()
     assert connection.core.deadline() == granted_at + 7.5
+
+
+async def test_a_connect_that_waited_while_its_client_returned_does_not_take_over() -> None:
+    harness = Harness()
+    newer = harness.connected()
+    stale = Connection(harness, ServerLimits(), harness.outbox, 1 << 20)
+    stale.connect_sent_at = newer.handle.connected_at - 5
+    stale.data_received(write_packet(Connect("id", V5), V5))
+    assert (harness.state(newer), harness.state(stale)) == (State.CONNECTED, State.CLOSED)
+    assert stale.core.data_to_send() == []
+    assert harness.said == []
+
+
+async def test_a_stopping_node_closes_waiting_connects_without_a_refusal() -> None:
+    harness = Harness()
+    connection = harness.connect()
+    await harness.clients.close(1)
+    assert harness.state(connection) is State.CLOSED
+    assert connection.core.data_to_send() == []

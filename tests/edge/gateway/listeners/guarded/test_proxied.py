@@ -155,8 +155,7 @@ async def test_the_connection_limit_is_enforced() -> None:
             await within(reader.readuntil(b"\r\n\r\n"))
             writer.close()
             silent[1].close()
-            for _ in range(2):
-                await within(fake_gateway.ends.get())
+            await eventually(lambda: listeners._open[0].connections == 1, "the silent socket is gone")
             async with tls_client(listeners.tcp, None) as second:
                 await second.enter("second")
                 await first.ping()

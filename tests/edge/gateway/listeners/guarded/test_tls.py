@@ -13,13 +13,16 @@ from paho.mqtt.enums import CallbackAPIVersion
 from websockets.asyncio.client import connect
 from websockets.typing import Subprotocol
 
+from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.errors import CertificateFilesError
+from edge.gateway.limits.rate import Rate
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.settings.config import GatewayConfig
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
+from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.counters import Counters
 from tests.edge.gateway.listeners.fake_gateway import FakeGateway, make_slow, open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
@@ -207,7 +210,8 @@ async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
     every = settings | {"tcp_enabled": True, "ws_enabled": True, "wss_enabled": True}
     config = GatewayConfig(node="gw1", kafka="none", port=0, tls_port=0, ws_port=0, wss_port=0, **every)
     fake_gateway = FakeGateway(ServerLimits())
-    listeners = Listeners(config, fake_gateway.over_tcp, fake_gateway.counters, config.max_packet_size)
+    admission = ConnectAdmission(fake_gateway.counters, Rate(()), RoundTrip(10))
+    listeners = Listeners(config, fake_gateway.over_tcp, fake_gateway.counters, admission)
     where = await listeners.open()
     assert listeners.tls
     assert listeners.websocket
@@ -221,7 +225,7 @@ async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
     }
     taken = GatewayConfig(node="gw2", kafka="none", port=0, tls_port=listeners.tls[1], **settings)
     with pytest.raises(OSError, match="in use") as raised:
-        await Listeners(taken, fake_gateway.over_tcp, fake_gateway.counters, taken.max_packet_size).open()
+        await Listeners(taken, fake_gateway.over_tcp, fake_gateway.counters, admission).open()
     assert raised.value.filename == f"127.0.0.1:{listeners.tls[1]}"
     listeners.close()
 

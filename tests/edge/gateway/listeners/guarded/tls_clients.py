@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -93,8 +94,9 @@ async def heard(reader: asyncio.StreamReader) -> bytes:
     try:
         while chunk := await within(reader.read(65_536)):
             came += chunk
-    except ConnectionResetError:
-        pass
+    except OSError as error:  # ENOTCONN: the reset came before our own half-close
+        if not isinstance(error, ConnectionResetError) and error.errno != errno.ENOTCONN:
+            raise
     return came
 
 

@@ -1,11 +1,11 @@
-"""Connection rates, per address and in total."""
+"""Connection rates per address."""
 
 from __future__ import annotations
 
 import pytest
 
 from configuration.rates import Window
-from edge.gateway.limits.connection_rates import ConnectionRates, origin_of
+from edge.gateway.limits.address_rates import AddressRates, origin_of
 
 
 @pytest.mark.parametrize(
@@ -25,18 +25,9 @@ def test_addresses_map_to_rate_keys(host: str, origin: str) -> None:
 
 
 def test_each_address_has_its_own_rate() -> None:
-    rates = ConnectionRates([], [Window(2, 60)])
+    rates = AddressRates([Window(2, 60)])
     assert [rates.admit("2001:db8::1", 0.0), rates.admit("2001:db8::ffff", 0.0)] == [True, True]
     assert not rates.admit("2001:db8::2", 0.0)
     assert rates.admit("2001:db8:0:1::2", 0.0)
     assert not rates.admit("2001:db8::2", 29.0)  # rejected attempts do not count …
     assert rates.admit("2001:db8::2", 30.1)  # … so they do not extend the wait
-    assert rates.wait(0.0) == 0.0
-
-
-def test_the_total_connection_rate_imposes_a_wait() -> None:
-    rates = ConnectionRates([Window(1, 2)], [])
-    assert rates.wait(0.0) == 0.0
-    rates.accepted(0.0)
-    assert rates.wait(0.5) == pytest.approx(1.5, abs=1e-5)
-    assert rates.admit("192.0.2.7", 0.0)

@@ -1,0 +1,166 @@
+"""Keeps accepted sockets unread until the node is ready for their CONNECT.
+
+A waiting socket costs its descriptor and about 300 bytes. Only so many are in their handshake as will soon get a place.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Protocol
+
+from contracts.state_record import AdmissionState
+from edge.gateway.admission.connect_queue import ConnectQueue
+from edge.gateway.admission.limit import ConnectLimit
+from edge.gateway.admission.waiting_list import BRIEF_SECONDS, WaitingList
+from edge.gateway.connections.connection import Connection
+from edge.gateway.limits.rate import Rate
+from sluicemq.kafka.timeouts import RoundTrip
+from telemetry.counters import Counters
+
+LONGEST_WAIT = 30.0
+"""Seconds after which a waiting client is closed, so that it tries again, possibly at another node."""
+_PER_ITERATION = 64  # connects and handshakes that start before connected clients run again
+_SLOW_HANDSHAKE = 0.5  # seconds; after that, the client or its network is the cause
+_TICK = 0.05  # seconds between checks of the time limits and the rate
+
+
+class WaitingSocket(Protocol):
+    """A socket whose client has sent something."""
+
+    spoke_at: float
+    """By `time.monotonic`."""
+
+    def has_left(self) -> bool:
+        """Whether the client has closed, after sending nothing that must still take effect."""
+
+    def is_pipelined(self) -> bool:
+        """Whether packets follow its CONNECT."""
+
+    def open(self) -> Connection:
+        """Begin the handshake, and then read."""
+
+    def close(self) -> None:
+        """Close it unread."""
+
+
+class ConnectAdmission:
+    """Shared by all listeners of a node. Create it in the event loop."""
+
+    def __init__(self, counters: Counters, rate: Rate, round_trip: RoundTrip) -> None:
+        """`rate` is the operator's limit on new connections, if any."""
+        self._counters, self._rate, self._round_trip = counters, rate, round_trip
+        self._loop = asyncio.get_running_loop()
+        self._connects = ConnectQueue(counters, ConnectLimit(round_trip), rate, self._changed)
+        self._sockets: WaitingList[WaitingSocket] = WaitingList()
+        self._handshakes: OrderedDict[Connection, float] = OrderedDict()
+        """Opened, and without a CONNECT so far; oldest first."""
+        self._slow_handshakes: set[Connection] = set()
+        self._out_of_turn: set[Connection] = set()
+        self._is_scheduled = False
+        self._timer: asyncio.TimerHandle | None = None
+
+    def state(self) -> AdmissionState:
+        """For status reports and metrics."""
+        now, connects = time.monotonic(), self._connects
+        oldest_socket_at = next((socket.spoke_at for socket in self._sockets), now)
+        return AdmissionState(
+            waiting=len(self._sockets) + connects.waiting,
+            longest_wait_s=round(now - min(oldest_socket_at, connects.oldest_at or now), 1),
+            in_progress=connects.in_progress,
+            limit=connects.limit.value,
+        )
+
+    def add(self, socket: WaitingSocket) -> None:
+        """Open a socket now or later, or close it."""
+        now = time.monotonic()
+        if not self._sockets and self._can_open(now):
+            self._handshakes[socket.open()] = now
+        else:
+            self._sockets.add(socket, now)
+        self._keep_ticking()
+
+    def connect_received(self, connection: Connection, client_id: str, start: Callable[[], None]) -> None:
+        """Call `start` now or later, or close the connection."""
+        is_overdue = connection in self._out_of_turn
+        connection.connect_sent_at = connection.connect_sent_at or time.monotonic()
+        self.handshake_ended(connection)
+        self._connects.submit(connection, client_id, start, is_overdue=is_overdue)
+        self._changed()
+
+    def handshake_ended(self, connection: Connection) -> None:
+        """A socket has brought its CONNECT, or has closed."""
+        self._slow_handshakes.discard(connection)
+        self._out_of_turn.discard(connection)
+        if self._handshakes.pop(connection, None) is not None:
+            self._changed()
+
+    def turn_away(self, socket: WaitingSocket) -> None:
+        """Close a socket that has not been opened, whether or not it was added."""
+        if socket.has_left():
+            self._counters.connects_abandoned += 1
+        else:
+            self._counters.connects_turned_away += 1
+        self._sockets.discard(socket)
+        socket.close()
+
+    def close(self) -> None:
+        """Close the connections whose CONNECT is waiting. The ports close their own sockets."""
+        self._connects.close()
+
+    def _changed(self) -> None:
+        if not self._is_scheduled and (self._sockets or self._connects.waiting):
+            self._is_scheduled = True
+            self._loop.call_soon(self._advance)
+        self._keep_ticking()
+
+    def _keep_ticking(self) -> None:
+        connects = self._connects
+        if self._timer is None and (
+            self._sockets or self._handshakes or connects.waiting or connects.in_progress
+        ):
+            self._timer = self._loop.call_later(_TICK, self._tick)
+
+    def _tick(self) -> None:
+        self._timer = None
+        if not self._is_scheduled:
+            self._advance()
+        self._keep_ticking()
+
+    def _advance(self) -> None:
+        self._is_scheduled = False
+        now, longest_wait = time.monotonic(), self._round_trip.limit(LONGEST_WAIT)
+        can_start_more = self._connects.advance(now, _PER_ITERATION, longest_wait)
+        self._apply_time_limits(now, longest_wait)
+        self._open_some(now)
+        if can_start_more or (self._sockets and self._can_open(now)):
+            self._changed()
+
+    def _apply_time_limits(self, now: float, longest_wait: float) -> None:
+        while self._handshakes and now - next(iter(self._handshakes.values())) > _SLOW_HANDSHAKE:
+            self._slow_handshakes.add(self._handshakes.popitem(last=False)[0])
+        for socket in self._sockets.advance(now):
+            if socket.is_pipelined():
+                # Newer sockets would pass it. The queue of CONNECTs knows its client id, and keeps their order (I15).
+                self._sockets.discard(socket)
+                self._out_of_turn.add(socket.open())
+        while (oldest := next(iter(self._sockets), None)) and now - oldest.spoke_at > longest_wait:
+            self.turn_away(oldest)
+
+    def _can_open(self, now: float) -> bool:
+        """Each slow handshake allows one more, so that neither distant nor stalling clients keep others out."""
+        allowed = self._connects.limit.value // 2 + len(self._slow_handshakes)
+        return len(self._handshakes) + self._connects.recent < allowed and not self._rate.wait(now)
+
+    def _open_some(self, now: float) -> None:
+        most = _PER_ITERATION
+        while most and self._sockets and self._can_open(now):
+            socket = self._sockets.next()
+            if now - socket.spoke_at > BRIEF_SECONDS and socket.has_left():
+                self.turn_away(socket)
+            else:
+                most -= 1
+                self._sockets.serve(socket)
+                self._handshakes[socket.open()] = now

@@ -1,0 +1,76 @@
+"""How many connects a node has in progress, from the time that they take. Pure.
+
+A few connects at a time take the *base* time, which is mostly round trips to Kafka or an authentication service. More
+of them share those round trips and cost less each, until the node or the session owners are busy; from then on they
+only take longer. So the limit is scaled to keep a connect somewhat above the base time. Many edges that overload one
+coordinator all see its delay, and all back off.
+"""
+
+from __future__ import annotations
+
+from statistics import median
+
+from sluicemq.kafka.timeouts import RoundTrip
+
+INITIAL = 32
+"""The limit after a quiet time. So many password checks take under a second."""
+LOWEST = 8
+"""With so few in progress, connects take the base time."""
+HIGHEST = 1_000
+"""As many as may wait for a password check."""
+
+_QUEUEING = 0.4  # seconds that a connect may take beyond the base time; connected clients feel a part of it
+_BASE_FACTOR = 1.5  # the base time varies, and a distant Kafka needs room to raise the limit quickly
+# More is taken for other nodes' load. Without this bound, nodes would keep outbidding each other.
+_LONGEST_BASE, _ROUND_TRIPS = 1.0, 20
+_LARGEST_STEP = 2.0  # factor by which one round changes the limit
+_ROUND = 1.0  # seconds after which a round ends with the samples that it has
+_QUIET = 5.0  # seconds without a connect; the next storm may be of a more expensive kind
+_HOLD_FACTOR = 5.0  # times the target
+
+
+class ConnectLimit:
+    """Adjusted once per round. A round measures only connects that began under its limit."""
+
+    def __init__(self, round_trip: RoundTrip) -> None:
+        self._round_trip = round_trip
+        self.value = INITIAL
+        self._base = 0.0
+        self._samples: list[float] = []
+        self._peak = 0
+        self._round_began_at = self._active_at = 0.0
+
+    @property
+    def target(self) -> float:
+        """Seconds that the median connect should take."""
+        return _BASE_FACTOR * self._base + _QUEUEING
+
+    @property
+    def longest_hold(self) -> float:
+        """Seconds after which a connect counts as stuck, for example behind a lost node, and makes room for others."""
+        return _HOLD_FACTOR * self.target
+
+    def began(self, in_progress: int, now: float) -> None:
+        """A connect has begun; `in_progress` includes it."""
+        if in_progress == 1 and now - self._active_at > _QUIET:
+            self._begin_round(INITIAL, now)
+        self._peak, self._active_at = max(self._peak, in_progress), now
+
+    def finished(self, began_at: float, now: float) -> None:
+        """A connect has been answered, or is stuck."""
+        self._active_at = now
+        if began_at < self._round_began_at:
+            return
+        self._samples.append(now - began_at)
+        if len(self._samples) >= self.value // 2 or now - self._round_began_at >= _ROUND:
+            self._begin_round(self._next_value(median(self._samples)), now)
+
+    def _next_value(self, seconds: float) -> int:
+        if self._peak <= LOWEST or self.value == LOWEST or seconds < self._base:
+            self._base = min(seconds, self._round_trip.limit(_LONGEST_BASE, _ROUND_TRIPS))
+        step = min(max(self.target / max(seconds, 1e-3), 1 / _LARGEST_STEP), _LARGEST_STEP)
+        proven = max(_LARGEST_STEP * self._peak, INITIAL)  # a limit that is not reached says nothing
+        return round(max(min(self.value * step, proven, HIGHEST), LOWEST))
+
+    def _begin_round(self, value: int, now: float) -> None:
+        self.value, self._samples, self._peak, self._round_began_at = value, [], 0, now

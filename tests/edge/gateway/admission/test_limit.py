@@ -1,0 +1,72 @@
+"""The limit against simulated nodes: a fixed delay, and a bottleneck that serves in order."""
+
+import heapq
+from statistics import median
+
+import pytest
+
+from edge.gateway.admission.limit import HIGHEST, INITIAL, ConnectLimit
+from sluicemq.kafka.timeouts import RoundTrip
+
+
+def new_limit(round_trip=0.002):
+    kafka = RoundTrip(10)
+    kafka.observe(round_trip)
+    return ConnectLimit(kafka)
+
+
+def storm(limits, *, delay, per_second, seconds, began_at=100.0):
+    """Clients always wait at each limit. Returns the rate and the median duration of the last third."""
+    now = free_at = began_at
+    running, in_progress, durations = [], [0] * len(limits), []
+    while now < began_at + seconds:
+        for node, limit in enumerate(limits):
+            while in_progress[node] < limit.value:
+                in_progress[node] += 1
+                limit.began(in_progress[node], now)
+                free_at = max(free_at, now) + 1 / per_second
+                heapq.heappush(running, (free_at + delay, now, node))
+        now, started_at, node = heapq.heappop(running)
+        in_progress[node] -= 1
+        limits[node].finished(started_at, now)
+        if now > began_at + seconds * 2 / 3:
+            durations.append(now - started_at)
+    return len(durations) / (seconds / 3), median(durations)
+
+
+@pytest.mark.parametrize(
+    ("delay", "per_second", "seconds"),
+    [
+        pytest.param(0.02, 1_000, 15, id="fast machine"),
+        pytest.param(0.05, 100, 30, id="slow machine"),
+        pytest.param(0.02, 30, 60, id="passwords"),
+        pytest.param(1.0, 400, 90, id="distant Kafka"),
+        pytest.param(8.0, 60, 1_200, id="very slow Kafka"),
+    ],
+)
+def test_it_reaches_the_best_rate_without_a_long_queue(delay, per_second, seconds):
+    rate, duration = storm([new_limit(delay / 10)], delay=delay, per_second=per_second, seconds=seconds)
+    assert rate > 0.9 * per_second
+    assert duration < 2 * delay + 1
+
+
+def test_many_edges_share_one_coordinator():
+    rate, duration = storm([new_limit() for _ in range(20)], delay=0.1, per_second=500, seconds=120)
+    assert rate > 450
+    assert duration < 2.5  # half of an impatient client's time
+
+
+def test_it_recovers_from_an_outage():
+    limit = new_limit()
+    storm([limit], delay=20, per_second=500, seconds=200)
+    rate, duration = storm([limit], delay=0.02, per_second=500, seconds=15, began_at=330)
+    assert rate > 450
+    assert duration < 1
+
+
+def test_a_high_limit_does_not_outlast_its_storm():
+    limit = new_limit()
+    storm([limit], delay=0.02, per_second=10_000, seconds=3)
+    assert limit.value == HIGHEST
+    limit.began(1, 200)
+    assert limit.value == INITIAL
