@@ -114,6 +114,10 @@ class SpoolState:
     oldest_age_s: float
 
 
+BUSY_WAIT_SECONDS = 2.0
+"""From this wait for a turn to connect on, operators are told."""
+
+
 @dataclass(frozen=True, slots=True)
 class AdmissionState:
     """A node's connects."""

@@ -68,6 +68,7 @@ class Page:
             Text(""),
             self._numbers(overview, router, width),
             _nodes(nodes, width),
+            *_connects(nodes),
             *_spools(nodes),
             *map(_integration, overview.integrations),
         ]
@@ -161,6 +162,17 @@ def _nodes(nodes: Sequence[Node], width: int) -> Table:
             cells = [""] * (len(names) - 1) + [f"{_span(node.seen_ms_ago / 1000)} ago"]
         table.add_row(plain(node.node), *([plain(node.role)] if has_roles else []), state, *cells)
     return table
+
+
+def _connects(nodes: Sequence[Node]) -> Iterator[Text]:
+    for node in nodes:
+        admission, turned_away = node.admission, node.counters.get("connects_turned_away", 0)
+        if node.state == "living" and admission and (admission.waiting or turned_away):
+            line = (
+                f"{number(admission.waiting)} waiting, oldest {_span(admission.longest_wait_s)},"
+                f" {admission.in_progress} in progress, {number(turned_away)} turned away"
+            )
+            yield Text.assemble(("connects ", "bold"), plain(node.node), f": {line}")
 
 
 def _spools(nodes: Sequence[Node]) -> Iterator[Text]:

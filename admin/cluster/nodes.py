@@ -7,7 +7,16 @@ from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.states import ALIVE, StateView
-from contracts.state_record import COMBINED, EDGE, Authentication, FailingCheck, Rates, RouterSeen, SpoolState
+from contracts.state_record import (
+    COMBINED,
+    EDGE,
+    AdmissionState,
+    Authentication,
+    FailingCheck,
+    Rates,
+    RouterSeen,
+    SpoolState,
+)
 from telemetry.counters import Counters
 
 
@@ -45,6 +54,8 @@ class Node:
     """How long Kafka takes to answer it; null if its release does not measure that."""
     drain_rate: float | None = None
     """Disconnects per second; 0 if it is not draining, null if it cannot."""
+    admission: AdmissionState | None = None
+    """Its connects; null from a coordinator or an older release."""
 
 
 @dataclass(frozen=True)
@@ -115,6 +126,7 @@ def nodes_of(view: StateView) -> list[Node]:
             drain_rate=state.drain_rate,
             coordinator=state.coordinator,
             spool=state.spool,
+            admission=state.admission,
             kafka_round_trip_ms=state.kafka_round_trip_ms,
         )
         for state, seen in view.gateways()

@@ -13,7 +13,15 @@ from admin.cluster.integrations import current_worker, running_workers
 from admin.cluster.quotas import describe, nearly_full
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from admin.formatting import counted, duration, node_kind
-from contracts.state_record import COMBINED, COORDINATOR, EDGE, SESSION_SINK, FailingCheck, GatewayState
+from contracts.state_record import (
+    BUSY_WAIT_SECONDS,
+    COMBINED,
+    COORDINATOR,
+    EDGE,
+    SESSION_SINK,
+    FailingCheck,
+    GatewayState,
+)
 from sluicemq.kafka.timeouts import SLOW_SECONDS
 
 _UNANSWERED = 10
@@ -108,6 +116,13 @@ def _of_gateways(view: StateView) -> Iterator[Problem]:
             if state.drain_rate:
                 yield _problem(
                     who, "draining", f"is draining, and has {counted(state.connections, 'client')} left"
+                )
+            if (admission := state.admission) and admission.longest_wait_s >= BUSY_WAIT_SECONDS:
+                yield _problem(
+                    who,
+                    "busy",
+                    f"is busy: {counted(admission.waiting, 'client')} waiting to connect, for up to"
+                    f" {admission.longest_wait_s:.0f} s. If this outlasts a reconnect storm, add gateways",
                 )
             if error := state.authentication.error:
                 yield _problem(who, "authentication", f"keeps its previous authentication providers: {error}")

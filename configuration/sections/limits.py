@@ -34,7 +34,7 @@ class LimitSection(Section):
     total_rate_config: Annotated[str, Env("MQTT_TOTAL_RATE_LIMITS_CONFIG")] = "1000:1,50000:60"
     """Total rate per gateway. In TBMQ it is per cluster, so divide that by the number of gateways."""
     connection_rate: Annotated[str, Env("SLUICEMQ_CONNECTION_RATE_LIMITS")] = ""
-    """Rate of new connections per gateway; more wait to be accepted."""
+    """Rate of new connections per gateway; more wait for their turn. A reconnect storm needs no such limit."""
     address_rate: Annotated[str, Env("SLUICEMQ_ADDRESS_CONNECTION_RATE_LIMITS")] = ""
     """Rate of new connections per address (IPv6: per /64); more are closed. Behind a proxy it needs `proxied`."""
     max_total_unsent_bytes: Annotated[int, Field(ge=65_536)] = 256 << 20

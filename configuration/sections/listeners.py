@@ -54,7 +54,7 @@ class ListenerSection(Section):
     proxied: Annotated[bool, Env("MQTT_PROXY_PROTOCOL_ENABLED")] = False
     """Require a PROXY protocol header on all listeners."""
     handshake_timeout: Annotated[float, Field(gt=0), Env("SLUICEMQ_HANDSHAKE_TIMEOUT_SEC")] = 10.0
-    """Seconds for the PROXY header and the TLS handshake together."""
+    """Seconds for the PROXY header and the client's first byte, and again for the TLS handshake."""
 
 
 class TlsSection(Section):

@@ -25,6 +25,7 @@ from edge.mqtt.events import (
     SubscribeReceived,
     UnsubscribeReceived,
 )
+from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from telemetry.stall_watchdog import StallWatchdog
@@ -78,6 +79,9 @@ class ConnectionEvents:
 
     def _connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Authenticate the client if required, then request its session."""
+        if self._drain.rate and event.packet.version is not ProtocolVersion.V5:
+            connection.turn_away()  # it has no code for another server
+            return
         if self._drain.rate:
             self._counters.refused += 1
             connection.reject(ReasonCode.USE_ANOTHER_SERVER)

@@ -17,7 +17,7 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import facts, heading, notice, page_head
 from admin.formatting import ago, counted, duration, listed, node_kind, rate, size, timestamp
-from contracts.state_record import COORDINATOR, EDGE
+from contracts.state_record import BUSY_WAIT_SECONDS, COORDINATOR, EDGE
 from contracts.wall_clock import epoch_ms
 from sluicemq.kafka.timeouts import SLOW_SECONDS
 
@@ -145,6 +145,9 @@ def _node_state(row: Row) -> Cell:
         return Cell("Failing", tone="bad", note=listed([check["name"] for check in row["failing"]]))
     if row["state"] == "living" and (row["kafka_round_trip_ms"] or 0) >= 1_000 * SLOW_SECONDS:
         return Cell("Kafka is slow", tone="warn", note=f"round trip {_round_trip(row)}")
+    admission = row["admission"]
+    if row["state"] == "living" and admission and admission["longest_wait_s"] >= BUSY_WAIT_SECONDS:
+        return Cell("Busy", tone="warn", note=f"{admission['waiting']:,} waiting to connect")
     state, tone = NODE_STATES[row["state"]]
     return Cell(
         state,
@@ -181,6 +184,10 @@ def _show_node(found: dict[str, Any]) -> None:
         with ui.element("section").classes("card"):
             heading(2, node_kind(found["role"]).capitalize())
             facts(_details(found))
+        if found["admission"]:
+            with ui.element("section").classes("card"):
+                heading(2, "Connects")
+                facts(_connects(found["admission"], found["counters"]))
         if found["spool"]:
             with ui.element("section").classes("card"):
                 heading(2, "Spool")
@@ -220,6 +227,16 @@ def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         shown = (f"{group or 'default'}: {name.replace('_', ' ')}" for group, name in strategies.items())
         details.append(("Share strategies", "; ".join(shown)))
     return details
+
+
+def _connects(admission: dict[str, Any], counters: dict[str, int]) -> list[tuple[str, Cell | str]]:
+    return [
+        ("Waiting", f"{admission['waiting']:,}"),
+        ("Longest wait", duration(admission["longest_wait_s"])),
+        ("In progress", f"{admission['in_progress']:,}, with a limit of {admission['limit']:,}"),
+        ("Turned away", f"{counters.get('connects_turned_away', 0):,}"),
+        ("Left while waiting", f"{counters.get('connects_abandoned', 0):,}"),
+    ]
 
 
 def _spool(spool: dict[str, Any], seen_ms_ago: int) -> list[tuple[str, Cell | str]]:

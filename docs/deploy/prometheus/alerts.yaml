@@ -35,6 +35,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Kafka takes {{ $value | humanizeDuration }} to answer"
           description: Clients are served, but slowly. Check the brokers' load and the network; for a single edge, its link.
+      - alert: SluiceMQClientsWaitToConnect
+        expr: sluicemq_gateway_connect_longest_wait_seconds >= 2
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: clients wait {{ $value | humanizeDuration }} to connect"
+          description: A reconnect storm passes by itself while the connected clients keep rising. If they do not, check Kafka and the authentication providers, or add gateways.
       - alert: SluiceMQNoActiveRouter
         expr: absent(sluicemq_router_active == 1)
         for: 1m

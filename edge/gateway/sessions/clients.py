@@ -45,7 +45,12 @@ _STALLED = 3.0  # seconds without progress after which a remote link counts as s
 _SWEEP = 1.0  # seconds between checks of the waiting CONNECTs
 _OVERTAKEN = 1.0  # seconds; CONNECTs that arrive closer together take effect in the order of their turns
 _TEMPORARY = frozenset(
-    {ReasonCode.SERVER_UNAVAILABLE, ReasonCode.SERVER_BUSY, ReasonCode.SERVER_SHUTTING_DOWN}
+    {
+        ReasonCode.SERVER_UNAVAILABLE,
+        ReasonCode.SERVER_BUSY,
+        ReasonCode.SERVER_SHUTTING_DOWN,
+        ReasonCode.USE_ANOTHER_SERVER,
+    }
 )
 # A rejected login, a takeover, a timeout or a shutdown also has a failing code, but breaks no rule of MQTT.
 _VIOLATIONS = frozenset(

@@ -20,7 +20,7 @@ from admin.cluster.cluster import ClusterSettings
 from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
 from contracts.session_census import Census
-from contracts.state_record import FailingCheck
+from contracts.state_record import AdmissionState, FailingCheck
 from tests.admin.cluster.fakes import (
     ACTIVE,
     COORDINATOR,
@@ -139,6 +139,20 @@ def test_a_failing_check_of_any_component_is_shown_and_sets_the_exit_status(monk
     assert "failing" in text
     fakes.states.say(state)
     assert run(fakes, monkeypatch, "--once")[0] == 0
+
+
+def test_waiting_connects_are_shown_and_a_long_wait_is_a_warning(monkeypatch):
+    fakes = whole()
+    brief = AdmissionState(waiting=40, longest_wait_s=0.3, in_progress=200, limit=200)
+    fakes.states.say(replace(GATEWAY, admission=brief, counters={"connects_turned_away": 7}))
+    exit_status, text = run(fakes, monkeypatch, "--once")
+    assert exit_status == 0
+    assert "connects gw1: 40 waiting, oldest 0 s, 200 in progress, 7 turned away" in text
+    fakes.states.say(replace(GATEWAY, admission=replace(brief, waiting=5_000, longest_wait_s=9.8)))
+    exit_status, text = run(fakes, monkeypatch, "--once")
+    assert exit_status == 1
+    assert "Gateway gw1 is busy: 5,000 clients waiting to connect, for up to 10 s." in " ".join(text.split())
+    assert '"longest_wait_s": 9.8' in run(fakes, monkeypatch, "--json")[1]
 
 
 def test_a_slow_kafka_is_shown_with_its_round_trip(monkeypatch):
