@@ -166,4 +166,13 @@ class Coordinator:
     def _describe(self, peer: Peer, _: DescribeCluster, answer: Answer) -> None:
         is_taken = peer.node in (self.sessions.liveness.members or ())
         has_store, packet_bytes = self.forwarding.has_store, self.context.max_packet_size
-        answer(ClusterInfo(has_store, packet_bytes, is_taken, epoch_ms(), checks_settings=True))
+        answer(
+            ClusterInfo(
+                has_store,
+                packet_bytes,
+                is_taken,
+                epoch_ms(),
+                checks_settings=True,
+                compares_subscriptions=True,
+            )
+        )

@@ -47,6 +47,8 @@ class ClusterInfo(Event, frozen=True):
     """The coordinator's clock."""
     checks_settings: bool = False
     """Whether the coordinator knows `CheckSettings`."""
+    compares_subscriptions: bool = False
+    """Whether it knows the `checksums` of `CheckSubscriptions`."""
 
 
 class DescribeCluster(Query[ClusterInfo], frozen=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from typing import Annotated
@@ -26,12 +27,22 @@ class SubscriptionsContradicted(Event, frozen=True):
     """These subscriptions are deleted, offline or at another node. The edge rewrites those that it still holds."""
 
     keys: list[bytes]
+    is_compared: bool = False
+    """Whether it answers a query's `checksums`. An older coordinator ignores them, and may take over at any time."""
 
 
 class CheckSubscriptions(Query[SubscriptionsContradicted], frozen=True):
-    """Compare held subscriptions with the log, after events may have been lost."""
+    """Compare held subscriptions with the log: when a session resumes, or after events may have been lost."""
 
     keys: Annotated[list[bytes], msgspec.Meta(max_length=_MAX_KEYS)]
+    checksums: Annotated[tuple[int, ...], msgspec.Meta(max_length=_MAX_KEYS)] = ()
+    """Of the value that each key should have. With them, the answer holds as of the log's end, and lists every record
+    that differs. Without them, only the node is compared, as far as the log has been read."""
+
+
+def checksum_of(value: bytes) -> int:
+    """Stands for a record's value, which coordinators do not keep."""
+    return zlib.crc32(value)
 
 
 class Holder(StrEnum):

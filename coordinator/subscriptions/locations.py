@@ -22,7 +22,8 @@ class Locations:
     """A map from UTF-8 record keys to locations. The event loop changes it; any thread may call `get`.
 
     It covers the whole cluster, so it avoids an object per entry, which would triple its size. Each hash bucket is
-    one immutable string: `_END`, then for each entry the key, `_AT`, the location's number and `_END`.
+    one immutable string: `_END`, then for each entry the key, `_AT`, the checksum of the record's value, `_AT`, the
+    location's number and `_END`.
     """
 
     def __init__(self) -> None:
@@ -33,21 +34,25 @@ class Locations:
 
     def get(self, key: bytes) -> Location | None:
         """A subscription's location. The key may be any bytes."""
-        _, found, rest = self._buckets[hash(key) % _BUCKETS].partition(_END + key + _AT)
-        return self._locations[rest[: rest.index(_END)]] if found and _END not in key else None
+        return self._locations.get(self._entry(key)[1])
 
-    def replace(self, key: bytes, location: Location | None) -> Location | None:
+    def has(self, key: bytes, node: str, checksum: int) -> bool:
+        """Whether a subscription is at a node, and its record's value has this checksum."""
+        found, number = self._entry(key)
+        return found == b"%x" % checksum and self._locations[number].node == node
+
+    def replace(self, key: bytes, location: Location | None, checksum: int = 0) -> Location | None:
         """Set or delete a subscription's location; returns the previous one."""
         index, previous = hash(key) % _BUCKETS, None
         bucket, found, rest = self._buckets[index].partition(_END + key + _AT)
         if found:
-            number, _, rest = rest.partition(_END)
+            number, _, rest = rest.partition(_AT)[2].partition(_END)
             bucket, previous = bucket + _END + rest, self._locations[number]
             if bucket.find(_AT + number + _END) < 0:
                 self._occupied[number][index // 8] &= ~(1 << index % 8)
         if location is not None:
             number = self._numbers.get(location) or self._register(location)
-            bucket += key + _AT + number + _END
+            bucket += key + _AT + b"%x" % checksum + _AT + number + _END
             self._occupied[number][index // 8] |= 1 << index % 8
         self._buckets[index] = bucket
         return previous
@@ -58,7 +63,15 @@ class Locations:
         for byte, bits in enumerate(self._occupied.get(number, b"")):
             for index in range(8 * byte, 8 * byte + bits.bit_length()):
                 for before in self._buckets[index].split(_AT + number + _END)[:-1]:
-                    yield before.rpartition(_END)[2]
+                    yield before.rpartition(_END)[2].partition(_AT)[0]
+
+    def _entry(self, key: bytes) -> tuple[bytes, bytes]:
+        """The checksum and the location's number; both are empty for an unknown key."""
+        if _END in key or _AT in key:
+            return b"", b""
+        rest = self._buckets[hash(key) % _BUCKETS].partition(_END + key + _AT)[2]
+        checksum, _, number = rest.partition(_END)[0].partition(_AT)
+        return checksum, number
 
     def _register(self, location: Location) -> bytes:
         number = self._numbers[location] = b"%x" % len(self._numbers)

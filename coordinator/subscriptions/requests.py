@@ -63,9 +63,19 @@ class SubscriptionRequests:
         self._when_current(lambda: answer(GroupChecked(groups.has_others(query.client_id, query.group))))
 
     def _check_subscriptions(self, peer: Peer, query: CheckSubscriptions, answer: Answer) -> None:
+        if query.checksums:
+            # Paired here, so that a malformed query fails alone and not among all that wait at the barrier (I14).
+            expected = list(zip(query.keys, query.checksums, strict=True))
+            self._when_current(partial(self._compare, peer.node, expected, answer))
+            return
         # No barrier: a contradiction that has not been read yet will be reported when it is.
         found = ((key, self._state.locations.get(key)) for key in query.keys)
         answer(SubscriptionsContradicted([key for key, at in found if at is None or at.node != peer.node]))
+
+    def _compare(self, node: str, expected: list[tuple[bytes, int]], answer: Answer) -> None:
+        has = self._state.locations.has
+        differing = [key for key, checksum in expected if not has(key, node, checksum)]
+        answer(SubscriptionsContradicted(differing, is_compared=True))
 
     def _remove_leftovers(self, peer: Peer, _query: RemoveLeftovers, answer: Answer) -> None:
         keys = self._state.locations.keys_at(Location(peer.node, is_clean=True))

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Iterable, Iterator
 
 from contracts import subscription_record
+from contracts.link.subscriptions import checksum_of
 from contracts.route_table import routes_of
 from contracts.subscription_record import HELD, NODE_KIND, SubscriptionRecord
 from coordinator.subscriptions.groups import ShareGroups
@@ -85,9 +86,11 @@ class SubscriptionState:
             self._counters.poison_records += 1
             log.warning("Skipping subscription record %d:%d: %s", partition, offset, error)
             return self._delete(key)  # compaction will remove the key's earlier records
-        return self._put(partition, offset, key, record)
+        return self._put(partition, offset, key, record, checksum_of(value))
 
-    def _put(self, partition: int, offset: int, key: bytes, record: SubscriptionRecord) -> str | None:
+    def _put(
+        self, partition: int, offset: int, key: bytes, record: SubscriptionRecord, checksum: int
+    ) -> str | None:
         self.groups.put(record)
         self.claims.read(record.client_id, record.subscribed_filter, record.qos)
         self.pending.end(record.client_id, record.subscribed_filter)
@@ -96,7 +99,7 @@ class SubscriptionState:
         is_clean = record.kind == NODE_KIND
         bypasses_log = not (is_clean or record.qos or record.share_group)
         location = Location(record.node, is_clean, bypasses_log) if record.online else None
-        return self._move(key, location)
+        return self._move(key, location, checksum)
 
     def _delete(self, key: bytes) -> str | None:
         try:
@@ -108,8 +111,8 @@ class SubscriptionState:
         self.pending.end(client_id, filter)
         return self._move(key, None)
 
-    def _move(self, key: bytes, location: Location | None) -> str | None:
-        previous = self.locations.replace(key, location)
+    def _move(self, key: bytes, location: Location | None, checksum: int = 0) -> str | None:
+        previous = self.locations.replace(key, location, checksum)
         self.pending.bypassing += bool(location and location.bypasses_log)
         self.pending.bypassing -= bool(previous and previous.bypasses_log)
         if previous is None or (location is not None and location.node == previous.node):

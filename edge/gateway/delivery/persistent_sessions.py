@@ -8,12 +8,14 @@ from functools import partial
 from contracts.link.port import Link
 from contracts.link.publishing import RecoverExchanges
 from contracts.session_event import APPLICATION, Granted, InboundExchange
+from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications.applications import Applications
 from edge.gateway.delivery.applications.feed import Start
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
+from edge.gateway.subscriptions.writer import PendingWrites
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
@@ -49,9 +51,7 @@ class PersistentSessions:
                 return
             ready = partial(accept, self._inbound(exchanges))
             if handle.client_type == APPLICATION:
-                self._applications.resume(
-                    connection, granted, partial(self._resume_application, connection, granted, ready)
-                )
+                self._resume_application(connection, granted, ready)
             else:
                 self._resume_device(devices, connection, granted, ready)
 
@@ -99,13 +99,29 @@ class PersistentSessions:
         self._resume_subscriptions(connection, granted, then)
 
     def _resume_application(
-        self, connection: Connection, granted: Granted, accept: Callable[[], None], start: Start
+        self, connection: Connection, granted: Granted, accept: Callable[[], None]
     ) -> None:
+        # A share group writes to its members' topics, and a session without progress begins at its topic's end.
+        needs_topic = granted.application is None or any(
+            is_group(one.filter) for one in granted.subscriptions
+        )
+        starts: list[Start] = []
+
         def attach() -> None:
-            self._applications.attach(connection, start)
+            self._applications.attach(connection, starts[0])
             accept()
 
-        self._resume_subscriptions(connection, granted, attach)
+        def opened(start: Start) -> None:
+            starts.append(start)
+            if needs_topic:
+                self._resume_subscriptions(connection, granted, attach)
+            else:
+                both.done()
+
+        both = PendingWrites(attach)
+        self._applications.resume(connection, granted, opened)
+        if not needs_topic:
+            self._resume_subscriptions(connection, granted, both.add())
 
     def _resume_subscriptions(
         self, connection: Connection, granted: Granted, then: Callable[[], None]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Generic, TypeVar
 
@@ -40,6 +40,8 @@ class Subscription:
     predate the subscription."""
     by_administrator: bool = False
     """Whether an administrator created it, which exempts it from authorization rules."""
+    retain_handling: int = field(default=0, compare=False)
+    """As in its records. It has no effect after the SUBSCRIBE, so another value is no change to delivery."""
 
     @classmethod
     def of(cls, one: session_event.Subscription) -> Subscription:
@@ -51,6 +53,7 @@ class Subscription:
             one.subscription_id,
             one.floors,
             one.by_administrator,
+            one.retain_handling,
         )
 
     def stored(self, filter: str) -> session_event.Subscription:
@@ -60,9 +63,10 @@ class Subscription:
             self.qos,
             self.no_local,
             self.retain_as_published,
-            subscription_id=self.subscription_id,
-            floors=self.floors,
-            by_administrator=self.by_administrator,
+            self.retain_handling,
+            self.subscription_id,
+            self.floors,
+            self.by_administrator,
         )
 
     def is_newer_than(self, partition: int, offset: int) -> bool:

@@ -1,14 +1,17 @@
 """Finds the held subscriptions that the log contradicts.
 
-A gateway that resumes after a stall deletes the subscriptions of clients that have since moved here.
+A gateway that resumes after a stall deletes the subscriptions of clients that have since moved here. A resumed session
+can find any record: its last grant may never have been used, or its last node may have failed between two writes.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Container, Mapping
+from functools import partial
 
+from contracts.link.leases import ClusterInfo, DescribeCluster
 from contracts.link.messages import CoordinatorChanged
 from contracts.link.port import Link
 from contracts.link.subscriptions import CheckSubscriptions, SubscriptionsContradicted, key_batches
@@ -17,12 +20,16 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.link.replies import ask
 from edge.gateway.matching.local import LocalSubscriptions
+from edge.gateway.subscriptions.writer import PendingWrites
 
 _QUERIES = 8  # in flight, so that checking leaves bandwidth for messages
 
+Compared = Callable[[Container[bytes]], None]
+"""Receives the keys whose records must be written, among them those of other callers."""
+
 
 class SubscriptionChecker:
-    """Listens to the coordinator, and checks all subscriptions with a new one."""
+    """Compares the records of resumed sessions, listens to the coordinator, and checks all with a new one."""
 
     def __init__(
         self,
@@ -30,17 +37,51 @@ class SubscriptionChecker:
         connections: ConnectionRegistry,
         local: LocalSubscriptions[Connection],
         renew: Callable[[Connection, str], None],
+        *,
+        can_compare: bool,
     ) -> None:
         """`renew` gets each contradicted filter of a connected client, which may no longer hold it."""
         self._link, self._connections, self._local, self._renew = link, connections, local, renew
+        self.can_compare = can_compare
+        """Whether `compare` is worth its round trip. An older coordinator makes every record count as different."""
+        self._expected: dict[bytes, int] = {}
+        self._waiting: list[Compared] = []
         self._checking: asyncio.Task[None] | None = None
         link.listen(SubscriptionsContradicted, self._contradicted)
         link.listen(CoordinatorChanged, self._restart)
+
+    def compare(self, checksums: Mapping[bytes, int], done: Compared) -> None:
+        """Compare records, by key, with the end of the log. The calls of one loop iteration share their queries."""
+        if not self._waiting:
+            asyncio.get_running_loop().call_soon(self._ask)
+        self._expected.update(checksums)
+        self._waiting.append(done)
 
     def stop(self) -> None:
         """Abandon a running check."""
         if self._checking is not None:
             self._checking.cancel()
+
+    def _ask(self) -> None:
+        expected, waiting = self._expected, self._waiting
+        self._expected, self._waiting = {}, []
+        differing: set[bytes] = set()
+
+        def finished() -> None:
+            loop = asyncio.get_running_loop()
+            for done in waiting:  # separately: each runs a client's packets, and may fail (I10)
+                loop.call_soon(done, differing)
+
+        def answered(keys: list[bytes], answer: SubscriptionsContradicted) -> None:
+            differing.update(answer.keys if answer.is_compared else keys)
+            queries.done()
+
+        queries = PendingWrites(finished)
+        for keys in key_batches(expected):
+            queries.add()
+            query = CheckSubscriptions(keys, tuple(expected[key] for key in keys))
+            self._link.ask(query, partial(answered, keys))
+        queries.done()
 
     def _contradicted(self, event: SubscriptionsContradicted) -> None:
         for client_id, filter in map(decode_key, event.keys):
@@ -49,7 +90,11 @@ class SubscriptionChecker:
 
     def _restart(self, _: CoordinatorChanged) -> None:
         self.stop()
+        self._link.ask(DescribeCluster(), self._described)
         self._checking = asyncio.create_task(self._check_all())
+
+    def _described(self, cluster: ClusterInfo) -> None:
+        self.can_compare = cluster.compares_subscriptions
 
     async def _check_all(self) -> None:
         keys = (

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from functools import partial
 from itertools import chain
 
+from contracts.link.port import Result
 from contracts.link.subscriptions import RemoveLeftovers
-from contracts.session_event import Granted
+from contracts.session_event import Granted, Subscription
 from contracts.shared_record import is_group
+from contracts.subscription_record import encode_key
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
@@ -31,6 +33,7 @@ from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
+from edge.mqtt.states import State
 from sluicemq.formats.topics import is_exclusive
 from telemetry.stall_watchdog import StallWatchdog
 
@@ -66,7 +69,9 @@ class NodeSubscriptions:
         self._packets = PacketHandler(
             self._queues, registry, writer, self._exclusive, denied, self._floors, self._transitions
         )
-        self._contradictions = SubscriptionChecker(link, connections, local, self._renew)
+        self._checker = SubscriptionChecker(
+            link, connections, local, self._renew, can_compare=context.compares_subscriptions
+        )
 
     async def remove_leftovers(self) -> None:
         """Discard the messages and clean-session subscriptions of earlier incarnations. Await it before listening."""
@@ -126,16 +131,24 @@ class NodeSubscriptions:
     def resume(self, connection: Connection, granted: Granted, done: Done) -> None:
         """Restore a session's subscriptions; calls back once all later publishes are routed to this gateway."""
         # A record names the gateway that gets QoS 0, or every QoS if the session now ends with its connection.
+        # Comparing it would only add a round trip if it is expected to differ.
         is_rerouted = granted.moved or connection.handle is None or not connection.handle.is_persistent
         stored = {one.filter: one for one in granted.subscriptions}
 
         def restore(filters: Iterable[str], writes: PendingWrites) -> None:
+            unchanged = []
             for filter in filters:
                 self._registry.add(connection, stored[filter])
                 if is_exclusive(filter):
                     self._exclusive.claim_again(connection, filter)
-                elif is_rerouted or is_group(filter):  # a share group's member is marked online
-                    self._writer.put(connection, stored[filter], writes.expect())
+                elif is_rerouted or is_group(filter) or not self._checker.can_compare:
+                    self._rewrite(
+                        connection, stored[filter], writes
+                    )  # a share group's member is marked online
+                else:
+                    unchanged.append(stored[filter])
+            if unchanged and connection.core.state is not State.CLOSED:
+                self._compare(connection, unchanged, writes)
 
         if granted.history is not None:
             self._registry.retained.resume(connection, granted.history.values)
@@ -172,12 +185,38 @@ class NodeSubscriptions:
         """Drop unfinished changes."""
         self._queues.stop()
         self._exclusive.stop()
-        self._contradictions.stop()
+        self._checker.stop()
+
+    def _compare(self, connection: Connection, restored: list[Subscription], writes: PendingWrites) -> None:
+        """Confirm the subscriptions that the log has, and rewrite the others."""
+        by_key = {encode_key(connection.client_id, one.filter): one for one in restored}
+        finished = writes.add()
+
+        def compared(differing: Container[bytes]) -> None:
+            self._watchdog.check()
+            for key, one in by_key.items():
+                if key not in differing:
+                    self._registry.confirm(connection, one)
+                elif self._registry.is_pending(connection, one) and not connection.is_fenced:
+                    self._rewrite(connection, one, writes)
+            finished()
+
+        self._checker.compare(
+            {key: self._writer.checksum(connection, one) for key, one in by_key.items()}, compared
+        )
+
+    def _rewrite(self, connection: Connection, restored: Subscription, writes: PendingWrites) -> None:
+        def written(result: Result) -> None:
+            if result.error is None:
+                self._registry.confirm(connection, restored)
+
+        self._writer.put(connection, restored, writes.expect(written))
 
     def _renew(self, connection: Connection, filter: str) -> None:
         self._watchdog.check()  # after a stall of this node, the log is right
         if connection.is_fenced or (held := self._registry.get(connection, filter)) is None:
             return
+        self._registry.contradict(connection, filter)
         if is_exclusive(filter):
             self._exclusive.claim_again(connection, filter)
         else:

@@ -3,6 +3,9 @@
 A filter is delivered locally as soon as it is applied, and acknowledged only once Kafka has its record: from then on
 every publish barrier sees it (I2). A packet that exceeds a batch is acknowledged with its last part, so the retained
 messages of earlier parts precede the SUBACK, as section 3.8.4 permits.
+
+Repeating a confirmed subscription (`Registry`) writes nothing. It is still authorized, gets its retained messages, and
+is acknowledged in its turn.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from contracts.link.port import Result
 from contracts.session_subscriptions import ended_together
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
+from edge.gateway.matching.local import Subscription
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
@@ -168,15 +172,24 @@ class PacketHandler:
                 for part in parts:
                     part.fail()
 
+        def settled() -> None:
+            for request, position, subscription in added:
+                if request.reasons[position] < FAILURE:
+                    self._registry.confirm(connection, subscription)
+            written()
+
         begun, written = self._begin(connection, parts, done)
         floors = self._registry.offsets.floors()
-        added = []
-        with self._changing(connection, _accepted(parts), written) as writes:
+        added: list[tuple[_Request, int, session_event.Subscription]] = []
+        with self._changing(connection, _accepted(parts), settled) as writes:
             for part, pending in begun:
                 for position, _ in part.accepted():
-                    added.append(self._add(pending, part.request, position, floors, writes))
-                self._retained.asked(pending)
-            self._writer.report_added(connection, added, partial(writes.expect, reported))
+                    if subscription := self._add(pending, part.request, position, floors, writes):
+                        added.append((part.request, position, subscription))
+                self._retained.asked(pending, is_writing=bool(added))
+            if added:
+                subscriptions = [subscription for _, _, subscription in added]
+                self._writer.report_added(connection, subscriptions, partial(writes.expect, reported))
 
     def _needs_floors(self, connection: Connection, filters: Iterable[str]) -> bool:
         """Not for a filter that another client here holds: its messages keep the offsets current.
@@ -197,9 +210,19 @@ class PacketHandler:
         position: int,
         floors: tuple[int, ...],
         writes: PendingWrites,
-    ) -> session_event.Subscription:
+    ) -> session_event.Subscription | None:
+        """Returns the subscription, unless it needs no record."""
         connection, wanted = pending.connection, unwrapped(request.subscriptions[position])
         held = self._registry.get(connection, wanted.filter)
+        lookup = None
+        if connection.core.state is not State.CLOSED:
+            lookup = self._retained.add_filter(pending, position, wanted, is_new=held is None)
+        if (
+            held
+            and _repeats(held, wanted, request)
+            and self._registry.is_confirmed(connection, wanted.filter)
+        ):
+            return None
         subscription = session_event.Subscription(
             wanted.filter,
             wanted.qos,
@@ -210,9 +233,6 @@ class PacketHandler:
             floors if held is None else held.floors,  # [MQTT-3.8.4-3]: a replaced subscription misses nothing
             request.by_administrator,
         )
-        lookup = None
-        if connection.core.state is not State.CLOSED:
-            lookup = self._retained.add_filter(pending, position, wanted, is_new=held is None)
         self._registry.add(connection, subscription)
         durable = writes.expect(partial(self._written, request, position, lookup))
         self._writer.put(connection, subscription, durable)
@@ -284,6 +304,17 @@ class PacketHandler:
 
 def _accepted(parts: Iterable[_Part]) -> list[str]:
     return [filter for part in parts for _, filter in part.accepted()]
+
+
+def _repeats(held: Subscription, wanted: packets.Subscription, request: _Request) -> bool:
+    return (
+        held.qos == wanted.qos
+        and held.no_local == wanted.no_local
+        and held.retain_as_published == wanted.retain_as_published
+        and held.retain_handling == wanted.retain_handling
+        and held.subscription_id == request.identifier
+        and held.by_administrator == request.by_administrator
+    )
 
 
 def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:

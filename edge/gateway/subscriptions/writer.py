@@ -7,6 +7,7 @@ from functools import partial
 
 from contracts import subscription_record
 from contracts.link.port import FENCED, Done, Link, Log, Result
+from contracts.link.subscriptions import checksum_of
 from contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
 from contracts.session_subscriptions import portions_of, record_of
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
@@ -76,8 +77,11 @@ class SubscriptionWriter:
         online: bool = True,
     ) -> None:
         """Write a subscription's record."""
-        record = record_of(connection.client_id, self._node, subscription, kind_of(connection), online=online)
-        self._append(connection, subscription.filter, subscription_record.encode_value(record), done)
+        self._append(connection, subscription.filter, self._value(connection, subscription, online), done)
+
+    def checksum(self, connection: Connection, subscription: Subscription) -> int:
+        """Of the value that `put` would write."""
+        return checksum_of(self._value(connection, subscription, True))
 
     def delete(self, connection: Connection, filter: str, done: Done | None = None) -> None:
         """Write a subscription's tombstone."""
@@ -112,6 +116,10 @@ class SubscriptionWriter:
     def when_written(self, client_id: str, written: Callable[[], None]) -> None:
         """Call back once none of a client's subscription records is in flight."""
         self._in_flight.when_none(client_id, written)
+
+    def _value(self, connection: Connection, subscription: Subscription, online: bool) -> bytes:
+        record = record_of(connection.client_id, self._node, subscription, kind_of(connection), online=online)
+        return subscription_record.encode_value(record)
 
     def _send_history(self, connection: Connection, callbacks: list[Callable[[], None]]) -> None:
         def written(_: Result) -> None:

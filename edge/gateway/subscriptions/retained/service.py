@@ -104,11 +104,12 @@ class RetainedDelivery:
             connection.held_messages.begin(wanted.filter, lookup)
         return lookup
 
-    def asked(self, pending: PendingPacket) -> None:
-        """All filters of a packet are applied."""
+    def asked(self, pending: PendingPacket, *, is_writing: bool = True) -> None:
+        """All filters of a packet are applied. If it has records to wait for, its read's barrier begins meanwhile."""
         if pending.lookups:
             pending.read_id = next(self._paging.read_ids)
-            self._link.send(PrepareRetainedRead(pending.read_id))
+            if is_writing:
+                self._link.send(PrepareRetainedRead(pending.read_id))
 
     def placed(self, lookup: FilterLookup, result: Result) -> None:
         """A lookup's subscription is durable."""

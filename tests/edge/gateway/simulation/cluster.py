@@ -1,7 +1,8 @@
-"""A real edge, session owner, pending routes and retained messages. Channels stand for Kafka, and a loop for Spark."""
+"""Real edges, session owner, pending routes and retained messages. Channels stand for Kafka, and a loop for Spark."""
 
 import zlib
-from collections import defaultdict
+from collections import Counter, defaultdict
+from dataclasses import replace
 from itertools import count
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -16,8 +17,9 @@ from contracts.publish_record import PublishRecord, encode_headers
 from contracts.retained_record import RetainedRecord
 from contracts.route_table import APP, DEVICE, routes_of, takes
 from contracts.routed_record import ROUTED_HEADERS, encode_id
-from coordinator.sessions.effects import Answer
+from coordinator.sessions.effects import Answer, Disconnect
 from coordinator.sessions.ownership import Ownership
+from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway import gateway
 from edge.gateway.context import EdgeContext
@@ -43,8 +45,8 @@ def _routed(headers, topic, position, filter):
 
 
 class DelayedLink(FakeLink):
-    def __init__(self, services, chance, write):
-        super().__init__(services, is_remote=chance.random() < 0.5)
+    def __init__(self, services, chance, write, node):
+        super().__init__(services, node=node, is_remote=chance.random() < 0.5)
         self._up, self._down, self._write = Channel(chance), Channel(chance), write
 
     def append(self, log, key, value, headers=(), done=None, **_):
@@ -62,7 +64,8 @@ class PersistedLog:
 
     def __init__(self, services, chance):
         self._end, self._repeats, self._queues = 0, Repeats(), defaultdict(PendingBacklog)
-        self._attachments, self._frames, self._downlink = {}, count(), Channel(chance)
+        self._attachments, self._frames, self._downlink = {}, defaultdict(count), Channel(chance)
+        self._peers = services.peers
         services.on_request(forwarding.StreamRequest, self._command)
         services.on_query(
             forwarding.GetPersistedPartitions, lambda *call: call[-1](forwarding.PersistedPartitions(1))
@@ -75,26 +78,26 @@ class PersistedLog:
             self._queues[one.client_id].apply(one)
         elif not self._repeats.is_repeat(one.source_partition, one.source_offset, one.client_id, one.filter):
             self._queues[one.client_id].add(one.offset, one)
-            self._forward(one.client_id, [one])
+            for peer in self._peers.values():
+                self._forward(one.client_id, peer, [one])
         return one.offset
 
     def _command(self, peer, request):
-        self._peer = peer
         for command in request.commands:
             if isinstance(command, forwarding.Detach):
-                del self._attachments[command.client_id]
+                del self._attachments[command.client_id, peer]
             elif isinstance(command, forwarding.Attach):
-                self._attachments[command.client_id] = command.attachment
+                self._attachments[command.client_id, peer] = command.attachment
                 queue = self._queues[command.client_id]
                 last, received = max(queue.pending, default=-1), sorted(queue.received_offsets)
                 summary = forwarding.BacklogSummary(last, received, self._end, {})
-                self._forward(command.client_id, queue.pending.values(), summary)
+                self._forward(command.client_id, peer, queue.pending.values(), summary)
 
-    def _forward(self, client_id, messages, summary=None):
-        if (attachment := self._attachments.get(client_id)) is not None:
+    def _forward(self, client_id, peer, messages, summary=None):
+        if (attachment := self._attachments.get((client_id, peer))) is not None:
             delivery = forwarding.Delivery(attachment, [(one, None) for one in messages], summary)
             page = forwarding.Page(self._end, dict(self._repeats.highest), [delivery], self._end)
-            self._downlink(self._peer.emit, forwarding.Frame("boot", 0, 0, next(self._frames), page=page))
+            self._downlink(peer.emit, forwarding.Frame("boot", 0, 0, next(self._frames[peer]), page=page))
 
 
 class ApplicationTopics:
@@ -129,14 +132,16 @@ class Cluster:
     loses_connections = False
     """Whether the owner learns no more at a connection's end than it does from a lost node."""
 
-    def __init__(self, chance, config):
-        self._chance, self._config, self._topics = chance, config, config.topics
+    def __init__(self, chance, config, nodes=("gw1",)):
+        self._chance, self.nodes, self._topics = chance, nodes, config.topics
         self._channels = defaultdict(lambda: Channel(chance))
         self._tasks = [Channel(chance, _LONGEST_ROUTING) for _ in range(_PARTITIONS)]
         self._channels["publishes"] = Channel(chance, _LONGEST_APPEND)
         self._owner, self._state = Ownership(), SubscriptionState(Counters())
         self._subscriptions, self._version, self._table = {}, 0, []
         self._ends, self._readers, self.published = [0] * _PARTITIONS, {}, []
+        self.written = Counter()
+        """The number of subscription records, and of each type of session event."""
 
         with patch.object(FakeBarrier, "enter", Channel(chance)):
             self._retained = FakeCoordinator()
@@ -147,16 +152,30 @@ class Cluster:
         services.on_request(ProbeAnswered, lambda *_: None)
         self._persisted = PersistedLog(services, chance)
         self._applications = ApplicationTopics(services, chance, self._topics)
+        self._requests = SubscriptionRequests(services, None, self._state, self._behind_barrier)
+        self.counters = Counters()
+        self.accept = {node: self._start(config.model_copy(update={"node": node})) for node in nodes}
 
-        link, downlinks = DelayedLink(services, chance, self._write), SimpleNamespace(follow=self._follow)
-        context = EdgeContext(config, "boot", Counters(), link, downlinks, downlinks, has_store=True)
+    def _start(self, config):
+        link = DelayedLink(self._retained.services, self._chance, self._write, config.node)
+        downlinks = SimpleNamespace(follow=self._follow)
+        context = EdgeContext(config, "boot", self.counters, link, downlinks, downlinks, has_store=True)
         with (
             patch.object(applications, "Readers", lambda *_, **__: self._applications),
             patch.object(gateway, "freeze_limit", lambda _: None),
         ):
             edge = gateway.Edge(context, gateway.Indicators(context.counters), None)
         edge._watchdog.stop()
-        self.accept, self.counters = edge.listeners._connection, context.counters
+        return edge.listeners._connection
+
+    def _behind_barrier(self, callback):
+        self._channels["barrier"](callback)
+
+    def alter(self, client_id, filter, **fields):
+        """Change a record behind the owner's back, as a crash between two writes does. Without fields, delete it."""
+        key = subscription_record.encode_key(client_id, filter)
+        record = replace(subscription_record.decode(key, self._subscriptions[key]), **fields)
+        self._write(Log.SUBSCRIPTIONS, key, subscription_record.encode_value(record) if fields else None, ())
 
     def publish(self, topic, qos, retain=False):
         """Through another node. A subscription can become durable between its barrier and its append."""
@@ -191,7 +210,8 @@ class Cluster:
     def probe(self):
         for partition, task in enumerate(self._tasks):
             headers = _routed(_PROBE_ANSWER, PROBE_KEY, self._next_position(partition), PROBE_KEY)
-            task(self._to_edge, self._topics.downlink(self._config.node), None, headers)
+            for node in self.nodes:
+                task(self._to_edge, self._topics.downlink(node), None, headers)
 
     def _next_position(self, partition):
         self._ends[partition] += 1
@@ -221,17 +241,24 @@ class Cluster:
     def _write(self, log, key, value, headers):
         if log is Log.SUBSCRIPTIONS:
             self._subscriptions[key] = value
-            self._state.apply(0, self._version, key, value)
+            self.written[log] += 1
+            if node := self._state.apply(0, self._version, key, value):
+                self._requests.contradicted(node, [key])
             self._version += 1
             return Result(None, 0, self._version - 1)
         if log is Log.SESSION_EVENTS:
             event = session_event.decode_event(value, headers)
+            self.written[type(event)] += 1
             if self.loses_connections and isinstance(event, session_event.ConnectionEnded):
                 event = session_event.ConnectionEnded(event.node, "restarted", event.connection, None, 0)
             for effect in self._owner.apply(key.decode(), event, 0):
                 if isinstance(effect, Answer):
                     answers = self._topics.session_responses(effect.node)
                     self._to_edge(answers, session_event.encode(effect.answer))
+                elif isinstance(effect, Disconnect):
+                    self._to_edge(
+                        self._topics.disconnects(effect.node), session_event.encode_disconnect(effect.wanted)
+                    )
         else:
             self._persisted.append(key, value, headers)
         return Result()

@@ -20,6 +20,7 @@ class Subscriber:
         self._name, self._cluster, self._published = name, cluster, cluster.published
         self._is_persistent, self._window = is_persistent, window
         self._up, self._down, self._work = Channel(chance), Channel(chance), Channel(chance, 1.0)
+        self._node = cluster.nodes[0]
         self._connect()
 
     def change(self, filter, qos, retain_handling):
@@ -33,19 +34,29 @@ class Subscriber:
                 wanted = packets.Subscription(filter, qos, retain_handling=retain_handling)
                 self._send(packets.Subscribe(len(changes), (wanted,)))
 
-    def reconnect(self):
+    def reconnect(self, node=None):
         """Packets to the client are lost, and so are its acknowledgements."""
         if self.is_connected:
+            self.leave()
+            self.connect(node)
+
+    def leave(self):
+        """Close the socket, even before CONNACK."""
+        if self.is_connected:
             self.sessions[-1].outages.append([now(), inf])
-            self._up(self._connection.connection_lost, None)
-            self._connect()
+        self._up(self._connection.connection_lost, None)
+        self._connection, self.is_connected = None, False
+
+    def connect(self, node=None):
+        self._node = node or self._node
+        self._connect()
 
     def _connect(self):
         if not (self._is_persistent and self.sessions):
             self.sessions.append(History(self._name, self._is_persistent, [[0, inf]]))
             self._unreleased = set()
         self.is_connected = False
-        socket, connection = FakeSocket(), self._cluster.accept()
+        socket, connection = FakeSocket(), self._cluster.accept[self._node]()
         socket.write = lambda data: self._down(self._read, connection, data)
         connection.connection_made(socket)
         self._connection = connection

@@ -1,6 +1,7 @@
 """One client's filters cost linear work, a bounded amount per loop iteration, and few Kafka round trips (I10)."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
@@ -67,7 +68,7 @@ class FakeGateway:
         link = FakeLink(services)
         link.append = self.append
         retained = RetainedDelivery(link, self.local, Counters(), list, self.deduplication.published)
-        parts = self.local, self.deduplication, Connections(), self, None, retained
+        parts = self.local, self.deduplication, Connections(), self, Mock(), retained
         self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts)
 
     def prepare(self, _peer, query, answer):

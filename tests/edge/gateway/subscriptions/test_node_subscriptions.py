@@ -6,9 +6,11 @@ from typing import Any, cast
 
 import pytest
 
+from contracts.link.port import Result
+from contracts.link.subscriptions import CheckSubscriptions
 from contracts.session_event import Granted, Subscription
 from edge.gateway.connections.connection import Connection
-from tests.edge.gateway.subscriptions.harness import FakeClient, Harness
+from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 KEPT = (Subscription("a/b", 0), Subscription("a/#", 2))
 
@@ -19,6 +21,14 @@ def resume(harness: Harness, client: FakeClient, **fields: Any) -> list[str]:
     granted = Granted("c", "handle", session_present=True, expiry=60, subscriptions=KEPT, **fields)
     harness.subscribing.resume(cast(Connection, client), granted, lambda: done.append("resumed"))
     return done
+
+
+def logged(**settings: Any) -> Harness:
+    """A node whose log has `KEPT`."""
+    harness = Harness(**settings)
+    for one in KEPT:
+        harness.coordinator.write("c", one.filter, "gw1", one.qos, kind="device")
+    return harness
 
 
 def leave(harness: Harness, client: FakeClient, *, is_persistent: bool) -> list[str]:
@@ -44,17 +54,101 @@ async def test_a_resume_waits_until_its_subscriptions_are_logged(moved: bool, is
     assert done == ["resumed"]
 
 
-async def test_a_resume_on_the_same_node_does_not_wait() -> None:
-    harness = Harness()
-    harness.log.is_held = True
-    assert resume(harness, FakeClient(".*")) == ["resumed"]
+async def test_a_resume_on_the_same_node_waits_only_for_the_barrier() -> None:
+    harness = logged()
+    harness.log.is_held = harness.coordinator.is_behind = True
+    done = resume(harness, FakeClient(".*"))
+    await idle()
+    assert done == []
+    await harness.coordinator.catch_up()
+    assert (done, harness.log.records) == (["resumed"], [])
+
+
+async def test_a_resume_without_subscriptions_does_not_wait() -> None:
+    harness, done = Harness(), []
+    harness.subscribing.resume(FakeClient(), Granted("c", "handle", True, 60), lambda: done.append(True))
+    await idle()
+    assert (done, harness.log.unanswered, harness.coordinator.waiting) == ([True], [], [])
+
+
+@pytest.mark.parametrize(
+    "fields", [{"node": None}, {"node": "gw2"}, {"qos": 1}, {"kind": "node"}, {"subscription_id": 7}], ids=str
+)
+async def test_a_resume_rewrites_what_differs_at_the_end_of_the_log(fields: dict[str, Any]) -> None:
+    harness = logged()
+    harness.log.is_held = harness.coordinator.is_behind = True
+    done = resume(harness, FakeClient(".*"))
+    await idle()
+    harness.coordinator.write("c", "a/b", **{"node": "gw1", "kind": "device", **fields})
+    await harness.coordinator.catch_up()
+    assert (done, harness.log.records) == ([], [("a/b", True)])
+    harness.log.let_go(1)
+    assert done == ["resumed"]
+
+
+async def test_resumes_of_one_loop_iteration_share_their_queries() -> None:
+    harness, clients = logged(), [FakeClient(".*") for _ in range(200)]
+    harness.coordinator.is_behind = True
+    for number, client in enumerate(clients[1:]):
+        client.client_id = f"c{number}"
+    done = [resume(harness, client) for client in clients]
+    await idle()
+    assert [len(query.keys) for query, _ in harness.log.unanswered] == [250, 150]
+    await harness.coordinator.catch_up()
+    assert (done, len(harness.log.records)) == ([["resumed"]] * 200, 398)
+
+
+async def test_a_connection_that_ends_during_the_comparison_writes_nothing() -> None:
+    """The record could follow that of the client's next gateway."""
+    harness, client = Harness(), FakeClient(".*")
+    harness.coordinator.is_behind = True
+    resume(harness, client)
+    await idle()
+    assert leave(harness, client, is_persistent=True) == ["left"]
+    await harness.coordinator.catch_up()
     assert harness.log.records == []
 
 
+@pytest.mark.parametrize("is_asking", [False, True], ids=["before", "during the comparison"])
+async def test_all_is_rewritten_when_an_older_coordinator_takes_over(is_asking: bool) -> None:
+    harness = logged()
+    harness.coordinator.is_behind = True
+    if is_asking:
+        done = resume(harness, FakeClient(".*"))
+        await idle()
+    await harness.change_coordinator(is_older=True)
+    if not is_asking:
+        done = resume(harness, FakeClient(".*"))
+    assert (done, len(harness.log.records)) == (["resumed"], 2)
+    await harness.change_coordinator()
+    done = resume(harness, FakeClient(".*"))
+    await idle()
+    assert (done, len(harness.log.records)) == (["resumed"], 2)
+
+
+async def test_a_malformed_comparison_does_not_reach_the_barrier() -> None:
+    harness = Harness()
+    harness.coordinator.is_behind = True
+    with pytest.raises(ValueError, match="zip"):
+        harness.log.ask(CheckSubscriptions([b"c\0a", b"c\0b"], (1,)), pytest.fail)
+    assert harness.coordinator.waiting == []
+
+
+async def test_a_subscribe_repairs_a_failed_rewrite() -> None:
+    harness, client = Harness(), FakeClient(".*")
+    harness.log.result = Result("rejected")
+    granted = Granted("c", "handle", True, 60, (Subscription("t", 1),), moved=True)
+    harness.subscribing.resume(client, granted, lambda: None)
+    harness.log.result = Result()
+    assert harness.subscribe(client, "t") == harness.subscribe(client, "t") == [1]
+    assert harness.log.qos("t") == [1, 1]
+
+
 async def test_a_resume_removes_revoked_subscriptions() -> None:
-    harness, client = Harness(), FakeClient("a/b")
+    harness, client = logged(), FakeClient("a/b")
     harness.log.is_held = True
     done = resume(harness, client)
+    await idle()
     assert harness.log.records == [("a/#", False)]
     assert done == []
     harness.log.let_go(1)

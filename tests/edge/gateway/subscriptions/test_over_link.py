@@ -78,7 +78,7 @@ async def test_a_former_coordinator_removes_no_leftovers():
 @pytest.mark.parametrize(("result", "answers"), [(FENCED, []), (Result("too large"), [[0x80]])])
 async def test_a_rejected_change_is_answered_unless_fenced(client, send, result, answers):
     edge, left = Harness(), []
-    edge.subscribe(client, "t")
+    edge.subscribing.auto_subscribe(client, [Subscription("t", 0)])
     edge.log.result = result
     send(edge, client, "t")
     edge.subscribing.leave(client, False, lambda: left.append(True))

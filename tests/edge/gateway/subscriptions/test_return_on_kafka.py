@@ -41,6 +41,17 @@ def hold_back(gateway: Gateway, topic: str) -> list[Callable[[], None]]:
     return held
 
 
+def write(cluster: Cluster, record: subscription_record.SubscriptionRecord) -> None:
+    """Append a record to the subscription log, as another node would."""
+    producer = Producer({"bootstrap.servers": cluster.kafka})
+    key, value = (
+        subscription_record.encode_key(record.client_id, record.filter),
+        subscription_record.encode_value(record),
+    )
+    producer.produce(cluster.topics.subscriptions, value, key, subscription_partition(record.filter, 2))
+    assert producer.flush(60) == 0
+
+
 def routes_of_last_publish(cluster: Cluster) -> bytes:
     """The pending routes that the publisher's gateway attached; no router runs here."""
     consumer = Consumer(
@@ -89,6 +100,31 @@ async def test_qos_0_right_after_connack_is_routed_to_the_new_gateway(
 
 
 @pytest.mark.parametrize("role", ["combined", "edge"])
+async def test_a_return_writes_only_the_record_that_differs(
+    cluster: Cluster, start: Starting, role: str
+) -> None:
+    """As after a grant that was never used: the owner has the client here, and the log elsewhere."""
+    if role == "edge":
+        await start("gw2")
+    gateway, gw1 = await start("gw1", role=role)
+    peer = await Peer.connect(gw1, V5, "c", properties=PERSISTENT)
+    for filter in ("kept", "t"):
+        await peer.subscribe(filter, qos=1)
+    peer.client.drop()
+    await eventually(lambda: not gateway.edge.connections, "its connection has ended")
+    log = SubscriptionLog(cluster)
+    here, _ = log.look("c", "t")
+    write(cluster, replace(here, node="gw2"))
+    peer = await Peer.connect(gw1, V5, "c", clean_start=False, properties=PERSISTENT)
+    assert log.look("c", "t") == (here, 3)
+    for filter in ("kept", "t"):
+        await peer.subscribe(filter, qos=1)
+    assert [log.look("c", filter)[1] for filter in ("kept", "t")] == [1, 3]
+    log.close()
+    peer.client.drop()
+
+
+@pytest.mark.parametrize("role", ["combined", "edge"])
 async def test_a_gateway_rewrites_a_stale_location_of_its_client(
     cluster: Cluster, start: Starting, role: str
 ) -> None:
@@ -102,11 +138,7 @@ async def test_a_gateway_rewrites_a_stale_location_of_its_client(
     here, count = log.look("c", "t")
     assert here is not None
     assert (here.node, count) == ("gw1", 1)
-    producer = Producer({"bootstrap.servers": cluster.kafka})
-    late = subscription_record.encode_value(replace(here, node="gw2"))
-    key, partition = subscription_record.encode_key("c", "t"), subscription_partition("t", 2)
-    producer.produce(cluster.topics.subscriptions, late, key, partition)
-    assert producer.flush(60) == 0
+    write(cluster, replace(here, node="gw2"))
     await eventually(lambda: log.look("c", "t") == (here, 3), "it says so")
     log.close()
     peer.client.drop()
