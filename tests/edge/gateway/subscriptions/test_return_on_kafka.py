@@ -113,10 +113,11 @@ async def test_a_return_writes_only_the_record_that_differs(
     peer.client.drop()
     await eventually(lambda: not gateway.edge.connections, "its connection has ended")
     log = SubscriptionLog(cluster)
+    await eventually(lambda: log.look("c", "t")[1] == 1, "the log is read")
     here, _ = log.look("c", "t")
     write(cluster, replace(here, node="gw2"))
     peer = await Peer.connect(gw1, V5, "c", clean_start=False, properties=PERSISTENT)
-    assert log.look("c", "t") == (here, 3)
+    await eventually(lambda: log.look("c", "t") == (here, 3), "the record names this node again")
     for filter in ("kept", "t"):
         await peer.subscribe(filter, qos=1)
     assert [log.look("c", filter)[1] for filter in ("kept", "t")] == [1, 3]
