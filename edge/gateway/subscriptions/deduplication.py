@@ -21,6 +21,7 @@ class DeduplicationOffsets:
         self._seen: dict[int, int] = {}
         self._routed: dict[int, int] = {}
         self._published: dict[int, int] = {}
+        self._floors: tuple[int, ...] | None = None
 
     def __len__(self) -> int:
         return len(self._taken)
@@ -31,11 +32,13 @@ class DeduplicationOffsets:
             return
         if offset > self._seen.get(partition, -1):
             self._seen[partition] = offset
+            self._floors = None
 
     def published(self, partition: int, offset: int) -> None:
         """The same for an offset that it may not have reached."""
         if offset > self._published.get(partition, -1):
             self._published[partition] = offset
+            self._floors = None
 
     def routed(self, partition: int, offset: int) -> None:
         """Note a probe's answer. All earlier messages have arrived, so a replay with a newer table must add none."""
@@ -47,8 +50,10 @@ class DeduplicationOffsets:
         return max(self._seen.get(partition, -1), self._published.get(partition, -1))
 
     def floors(self) -> tuple[int, ...]:
-        """`seen` for each source partition, from 0."""
-        return tuple(map(self.seen, range(max((-1, *self._seen, *self._published)) + 1)))
+        """`seen` for each source partition, from 0. Subscriptions share the tuple until an offset advances."""
+        if self._floors is None:
+            self._floors = tuple(map(self.seen, range(max((-1, *self._seen, *self._published)) + 1)))
+        return self._floors
 
     def arrived(self) -> tuple[int, ...]:
         """Like `floors`, but only as far as the router is known to have come."""
@@ -67,7 +72,7 @@ class DeduplicationOffsets:
 
     def hold(self, filter: str) -> None:
         """The first local client holds this filter."""
-        self._taken[filter] = {one: self.seen(one) for one in self._seen.keys() | self._published.keys()}
+        self._taken[filter] = dict(enumerate(self.floors()))
 
     def forget(self, filter: str) -> None:
         """No local client holds this filter any more."""

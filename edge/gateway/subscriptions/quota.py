@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
 from configuration.sections.limits import LimitSection
-from contracts.quotas import SHAPES, SUBSCRIPTION_BYTES, SUBSCRIPTIONS, QuotaUsage, fits
+from contracts.quotas import NEARLY_FULL, SHAPES, SUBSCRIPTION_BYTES, SUBSCRIPTIONS, QuotaUsage, fits
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.mqtt.reason_codes import ReasonCode
@@ -61,7 +61,8 @@ class SubscriptionQuota:
     def excess(self, connection: Connection, filters: Iterable[str]) -> dict[str, int]:
         """The filters that do not fit, with the reason code for SUBACK. Add the others before the next call."""
         held, totals = self._local.view(connection), self._totals_of(connection)
-        totals = replace(totals, by_shape=dict(totals.by_shape))
+        if connection in self._totals:
+            totals = replace(totals, by_shape=dict(totals.by_shape))
         admitted: set[str] = set()
         rejected: dict[str, int] = {}
         for filter in filters:
@@ -132,8 +133,11 @@ class SubscriptionQuota:
             (SUBSCRIPTION_BYTES, totals.size, limits.max_subscription_bytes),
             (SHAPES, totals.shapes, limits.max_filter_shapes),
         )
-        usage = (QuotaUsage(*one, connection.client_id[:80]) for one in quotas)
-        return [one for one in usage if one.is_nearly_full]
+        return [
+            QuotaUsage(setting, used, limit, connection.client_id[:80])
+            for setting, used, limit in quotas
+            if limit and used / limit >= NEARLY_FULL
+        ]
 
     def _report(self, connection: Connection, filter: str, limit: str) -> None:
         self._counters.subscriptions_over_quota += 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
-from functools import cache, partial
+from functools import partial
 
 from contracts.session_event import StoredHistory
 from contracts.shared_record import is_group
@@ -45,6 +45,8 @@ class Transitions:
         current = partial(self._registry.get, connection)
         before = {name: one for name, one in before.items() if _is_change(name, one, current(name))}
         connection.forget_old_history()
+        if not before:
+            return _at_once
         finish: Callable[[Done], None] = _at_once
         if levels := set(self._affected_levels(connection, before)):
             history = connection.history = connection.history or SubscriptionHistory(StoredHistory())
@@ -86,7 +88,7 @@ class Transitions:
 
     def _affected_levels(self, connection: Connection, before: Versions) -> Iterator[int]:
         """Each QoS from or to which a message in transit may have changed."""
-        unchanged = cache(partial(self._unchanged_by_qos, connection, before))
+        unchanged: dict[int, list[str]] | None = None
         for filter, old in before.items():
             new = self._registry.get(connection, filter)
             levels = {one.qos for one in (old, new) if one is not None}
@@ -94,7 +96,9 @@ class Transitions:
                 matching = self._local.counting(connection, filter, filter)
                 levels.update(one.qos for name, one in matching.items() if name not in before)
             else:
-                for qos, others in unchanged().items():
+                if unchanged is None:
+                    unchanged = self._unchanged_by_qos(connection, before)
+                for qos, others in unchanged.items():
                     if qos not in levels and (
                         len(others) > _COMPARED or any(overlaps(filter, other) for other in others)
                     ):
