@@ -157,6 +157,10 @@ class Store(Protocol):
 
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
         """Read a client's messages within their TTL and the log position from one snapshot."""
+        return self.backlogs(partition, [client_id])[client_id]
+
+    def backlogs(self, partition: int, client_ids: Sequence[str]) -> dict[str, ClientBacklog]:
+        """The same for one or more clients, at nearly the cost of one. It delays writers, so ask for a few dozen."""
         ...
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib.resources import files
 from itertools import islice
@@ -142,14 +142,24 @@ class RedisStore(Store):
             "set it to noeviction"
         )
 
-    def backlog(self, partition: int, client_id: str) -> ClientBacklog:
+    def backlogs(self, partition: int, client_ids: Sequence[str]) -> dict[str, ClientBacklog]:
         """See `Store`. One round trip."""
-        (*fields, unfinished_end), line, markers, entries = self._read(
+        fields, lines, *replies = self._read(
             ("HMGET", self._key(partition, "position"), *_POSITION, "unfinished_end"),
-            ("HGET", self._key(partition, "seen"), client_id),
-            ("ZRANGE", self._key(partition, "received", client_id), "0", "-1"),
-            ("XRANGE", self._key(partition, "messages", client_id), "-", "+"),
+            ("HMGET", self._key(partition, "seen"), *client_ids),
+            *(("ZRANGE", self._key(partition, "received", one), "0", "-1") for one in client_ids),
+            *(("XRANGE", self._key(partition, "messages", one), "-", "+") for one in client_ids),
         )
+        markers, entries = replies[: len(client_ids)], replies[len(client_ids) :]
+        return {
+            client_id: self._backlog_of(client_id, fields, *own)
+            for client_id, *own in zip(client_ids, lines, markers, entries, strict=True)
+        }
+
+    def _backlog_of(
+        self, client_id: str, stored: list[Any], line: bytes | None, markers: list[bytes], entries: list[Any]
+    ) -> ClientBacklog:
+        *fields, unfinished_end = stored
         position = _position(fields, {} if line is None else {client_id: line.decode()})
         unfinished = range(position.next_offset if position else 0, int(unfinished_end or 0))
         received = {offset for offset in map(int, markers) if offset not in unfinished}

@@ -7,6 +7,7 @@ Schema: docs/persistence.md.
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from threading import Lock
@@ -19,6 +20,7 @@ from sqlalchemy import (
     Engine,
     FromClause,
     Select,
+    Table,
     bindparam,
     case,
     delete,
@@ -87,8 +89,12 @@ class SqlStore(Store):
     @override
     def partition_position(self, partition: int) -> Position | None:
         with self._translating_errors(), self._reader.begin() as connection:
-            seen = select(SEEN).where(SEEN.c.kafka_partition == partition)
-            return _position(connection, partition, seen)
+            stored = connection.execute(select(POSITIONS).filter_by(kafka_partition=partition)).one_or_none()
+            if stored is None:
+                return None
+            seen = connection.execute(select(SEEN).filter_by(kafka_partition=partition))
+            lines = {line.long_client_id or line.client_id: line.filters for line in seen}
+        return Position(stored.next_offset, join_repeats(stored.marks, lines))
 
     @override
     def write(self, partition: int, batch: PartitionBatch) -> int:
@@ -122,29 +128,39 @@ class SqlStore(Store):
             return sql_engine.misconfiguration(self._engine, self._shown_url)
 
     @override
-    def backlog(self, partition: int, client_id: str) -> ClientBacklog:
+    def backlogs(self, partition: int, client_ids: Sequence[str]) -> dict[str, ClientBacklog]:
+        def of_clients(table: Table) -> Select[Any]:
+            return select(table).where(
+                table.c.kafka_partition == partition, table.c.client_id.in_(client_ids)
+            )
+
         since = self._since_ms()
-        key = {"kafka_partition": partition, "client_id": client_id}
-        messages = (
-            select(MESSAGES.c.log_offset, MESSAGES.c.stored_at_ms, MESSAGES.c.value, MESSAGES.c.headers)
-            .filter_by(**key)
-            .order_by(MESSAGES.c.log_offset)
-        )
+        in_order = of_clients(MESSAGES).order_by(MESSAGES.c.client_id, MESSAGES.c.log_offset)
         with self._translating_errors(), self._reader.begin() as connection:
-            position = _position(connection, partition, select(SEEN).filter_by(**key))
-            received = set(connection.scalars(select(RECEIVED.c.log_offset).filter_by(**key)))
-            rows = connection.execute(messages).all()
-        return ClientBacklog(
+            stored = connection.execute(select(POSITIONS).filter_by(kafka_partition=partition)).one_or_none()
+            lines = {row.client_id: row.filters for row in connection.execute(of_clients(SEEN))}
+            markers = connection.execute(of_clients(RECEIVED)).all()
+            rows = connection.execute(in_order).all()
+        received: defaultdict[str, set[int]] = defaultdict(set)
+        for marker in markers:
+            received[marker.client_id].add(marker.log_offset)
+        messages: defaultdict[str, list[StoredMessage]] = defaultdict(list)
+        for row in rows:
             # Filtered here: with a WHERE clause, the planner might choose the timestamp index.
-            [StoredMessage(offset, value, headers) for offset, at, value, headers in rows if at >= since],
-            received,
-            position,
-        )
+            if row.stored_at_ms >= since:
+                messages[row.client_id].append(StoredMessage(row.log_offset, row.value, row.headers))
+        found = {}
+        for client_id in client_ids:
+            key = client_key(client_id)
+            seen = {client_id: lines[key]} if key in lines else {}
+            position = Position(stored.next_offset, join_repeats(stored.marks, seen)) if stored else None
+            found[client_id] = ClientBacklog(messages[key], received[key], position)
+        return found
 
     @override
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
         key = {"kafka_partition": partition, "client_id": client_id}
-        # As in `backlog`, keep the timestamp out of the WHERE clause.
+        # As in `backlogs`, keep the timestamp out of the WHERE clause.
         has_expired = MESSAGES.c.expires_at_ms <= int(self._clock() * 1000)
         counted = case((has_expired, None), (MESSAGES.c.stored_at_ms >= self._since_ms(), 1))
         messages = select(func.count(counted)).filter_by(**key)
@@ -314,13 +330,3 @@ def _write_position(connection: Connection, partition: int, position: Position, 
         for client_id, line in seen.items()
     ]
     _execute(connection, insert(SEEN), lines)
-
-
-def _position(connection: Connection, partition: int, seen: Any) -> Position | None:
-    row = connection.execute(
-        select(POSITIONS.c.next_offset, POSITIONS.c.marks).filter_by(kafka_partition=partition)
-    ).one_or_none()
-    if row is None:
-        return None
-    lines = {line.long_client_id or line.client_id: line.filters for line in connection.execute(seen)}
-    return Position(row.next_offset, join_repeats(row.marks, lines))

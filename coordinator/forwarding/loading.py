@@ -17,6 +17,7 @@ from stores.errors import StoreUnavailableError
 from stores.port import ClientBacklog, Store
 
 _BATCH = 256  # clients; the first of a reconnect storm need not wait for the last
+_PER_READ = 32  # clients in one request, during which Redis serves nobody else
 
 
 class BacklogLoader:
@@ -53,9 +54,7 @@ class BacklogLoader:
         end = self._cursor.position
         for attachment in attachments:
             attachment.hold()
-        clients = {one.client_id for one in attachments if not one.is_closed}
-        reads = (asyncio.to_thread(self._store.backlog, partition, client_id) for client_id in clients)
-        stored = dict(zip(clients, await asyncio.gather(*reads), strict=True))
+        stored = await self._read_store([*{one.client_id for one in attachments if not one.is_closed}])
         backlogs = await loop.run_in_executor(thread, self._complete, stored, end)
         for attachment in attachments:
             if not attachment.is_closed:
@@ -63,6 +62,11 @@ class BacklogLoader:
                 backlog, deduplication = backlogs[attachment.client_id]
                 attachment.loaded(backlog, max(end, position.next_offset if position else 0), deduplication)
                 self._loaded(attachment)
+
+    async def _read_store(self, clients: list[str]) -> dict[str, ClientBacklog]:
+        groups = (clients[start : start + _PER_READ] for start in range(0, len(clients), _PER_READ))
+        reads = (asyncio.to_thread(self._store.backlogs, self._cursor.partition, group) for group in groups)
+        return {client_id: one for found in await asyncio.gather(*reads) for client_id, one in found.items()}
 
     def _complete(
         self, stored: Mapping[str, ClientBacklog], end: int

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import threading
 import time
 from collections.abc import Iterable, Sequence
@@ -33,6 +34,7 @@ _LOADS_BEFORE_SPARES = 2
 _LOADERS = 8  # loads mostly wait for Kafka; each needs two clients meanwhile
 _TICK = 0.02  # seconds
 _NEW_GENERATION = 2.0  # seconds for the polling thread to learn of the rebalance that aborted a transaction
+_MEMBERSHIP_AGE = 1.0  # seconds; in case the generation changes without a rebalance callback
 _COMMITTED = 5.0  # seconds for the group's offset; the member's other loads wait meanwhile
 
 
@@ -74,6 +76,8 @@ class Assignment(Generic[State]):
         self._id_of = spec.transactional_id or str
         self._writers = Writers(spec.kafka, self._id_of)
         self._membership: object = None
+        self._membership_at = -math.inf
+        self._awaits_generation = False
         self._loaders: _Loaders | None = None
 
     @property
@@ -91,11 +95,13 @@ class Assignment(Generic[State]):
 
     def add(self, partitions: Iterable[int]) -> None:
         """Take on partitions; `advance` starts loading them."""
+        self._membership_at = -math.inf
         for number in partitions:
             self._slots[number] = _Slot()
 
     def remove(self, partitions: Iterable[int]) -> None:
         """Give up partitions."""
+        self._membership_at = -math.inf
         for number in partitions:
             self._discard(number)
             self._stalls.end(number)
@@ -141,9 +147,14 @@ class Assignment(Generic[State]):
         return batch
 
     def update_membership(self) -> None:
-        """Note the group's current generation, for the transactions of the batch in progress."""
-        if self._spec.transactional_id:  # the call holds the GIL while it waits for librdkafka's thread
-            self._membership = self._consumer.consumer_group_metadata()
+        """Note the group's generation for the transactions of the batch in progress, if it may have changed.
+
+        Asking holds the GIL while it waits for librdkafka's thread. An outdated generation is safe: Kafka rejects it.
+        """
+        now = time.monotonic()
+        is_due = self._awaits_generation or now - self._membership_at > _MEMBERSHIP_AGE
+        if self._spec.transactional_id and is_due:
+            self._membership, self._membership_at = self._consumer.consumer_group_metadata(), now
 
     def pause(self) -> None:
         """Stop fetching until `resume`."""
@@ -232,9 +243,13 @@ class Assignment(Generic[State]):
                 if error.args[0].code() != KafkaError.ILLEGAL_GENERATION:
                     raise
                 deadline = time.monotonic() + round_trip(self._spec.kafka).limit(_NEW_GENERATION)
-                while membership() in (sent_as, polled_as):
-                    if loaded[first].cancelled.wait(_TICK) or time.monotonic() > deadline:
-                        raise
+                self._awaits_generation = True
+                try:
+                    while membership() in (sent_as, polled_as):
+                        if loaded[first].cancelled.wait(_TICK) or time.monotonic() > deadline:
+                            raise
+                finally:
+                    self._awaits_generation = False
 
     # loader threads
 

@@ -37,6 +37,15 @@ class TestStore:
         assert store.waiting(0, "a") == WaitingCounts(0, 0, None)
         assert store.counts() == StoreCounts(0, 0, 0)
 
+    def test_backlogs_of_several_clients_equal_those_of_each(self, store):
+        clients = [f"c{number}" for number in range(40)] + ["long" * 1_000, "long" * 1_001]
+        write(store, *(message(offset, clients[offset % 31 - 2]) for offset in range(100)))
+        write(store, received(100, 2, client_id="c0"))
+        found = store.backlogs(0, clients)
+        assert found == {client_id: store.backlog(0, client_id) for client_id in clients}
+        assert [one.offset for one in found[clients[-1]].messages] == [1, 32, 63, 94]
+        assert (found["c0"].received, found["c1"].received, found["c35"].messages) == ({2}, set(), [])
+
     def test_the_largest_message(self, store):
         write(store, message(0, value=bytes(16 << 20)))
         assert len(store.backlog(0, "a").messages[0].value) == 16 << 20

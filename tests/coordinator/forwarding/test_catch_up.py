@@ -37,7 +37,7 @@ async def test_the_stores_limit_does_not_apply(world, tmp_path, cause):
 
 async def test_a_move_during_a_store_outage(world, edge):
     await edge.connect()
-    world.store.backlog = Mock(side_effect=StoreUnavailableError("store", "down"))
+    world.store.backlogs = Mock(side_effect=StoreUnavailableError("store", "down"))
     missed = world.route(3)
     world.move_partition(has_store=False)
     assert await edge.drain() == missed
