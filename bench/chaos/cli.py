@@ -35,6 +35,7 @@ from bench.chaos.report import (
 from bench.chaos.run import Chaos, Outcome
 from bench.chaos.timeline import Timeline
 from bench.chaos.verdict import judge
+from bench.load.connections import allow_files
 from bench.secured_kafka import secured_kafka
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
@@ -42,6 +43,7 @@ BATCH_SECONDS = 20
 """The router's rollover interval: short, so that faults coincide with rollovers."""
 _JVM_OPTIONS = "-XX:TieredStopAtLevel=1"
 """The JVMs restart too often for the C2 compiler to pay off, and on two cores it takes half of their CPU time."""
+_SPARE_FILES = 2_000
 
 app = typer.Typer(add_completion=False)
 
@@ -77,6 +79,9 @@ def chaos(
     backup: Annotated[
         bool, typer.Option("--backup", help="Take a backup during the run, then restore and check it.")
     ] = False,
+    storm_devices: Annotated[
+        int, typer.Option(min=0, help="Devices in the run's storm; 0 leaves it out.")
+    ] = Options.storm_devices,
     history: Annotated[
         Path | None,
         typer.Option(
@@ -97,11 +102,14 @@ def chaos(
     console = Console(width=None if sys.stdout.isatty() else 160, highlight=False, markup=False, emoji=False)
     if history:
         raise typer.Exit(0 if _judge(history, console) else 1)
-    options = Options(seed, duration, rate=rate, faults=fault or (), backup=backup)
+    options = Options(
+        seed, duration, rate=rate, faults=fault or (), backup=backup, storm_devices=storm_devices
+    )
     try:
         schedule(options, targets_of(gateways, edges))
     except ValueError as error:
         raise typer.BadParameter(str(error), param_hint="--fault") from None
+    allow_files(storm_devices + _SPARE_FILES)  # The nodes inherit the limit.
     data = Path(tempfile.mkdtemp(prefix="sluicemq-chaos-"))
     console.print(f"Data folder: {data}")
     stack_options = StackOptions(

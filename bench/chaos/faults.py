@@ -36,6 +36,8 @@ ROLLBACK = "rollback"
 """The store is replaced by an older replica."""
 DENY = "deny"
 """The store denies a command in the middle of a write."""
+STORM = "storm"
+"""Many impatient devices arrive at once. No component fails."""
 
 SEEDS_FOR_ALL = 5
 """So many consecutive seeds begin with every fault between them."""
@@ -52,6 +54,8 @@ _KINDS = {
 }
 _LEADING = (HANDOVER, REMOVE, ROLLBACK, DENY)
 """No other fault resembles these, so even a slow machine must reach them."""
+_MOST_BEFORE_STORM = 4
+"""Few enough faults for a short run to reach its storm."""
 _ROLES = {"spool": EDGE, "spool-qos2": EDGE, "valkey": STORE}
 
 
@@ -69,6 +73,10 @@ class Fault:
     def role(self) -> str:
         """The target's role in a history."""
         return _ROLES.get(self.target, self.target)
+
+
+FLEET_STORM = Fault("fleet", STORM)
+"""It is not among `all_faults`, which seeds divide between them: every seed has one."""
 
 
 @dataclass
@@ -95,6 +103,10 @@ class Injection:
     """The writes that the store's replica lacked."""
     denied: Sequence[str] = ()
     """The store's commands that failed."""
+    devices_admitted: int = 0
+    """The devices of a storm that got in."""
+    connects_given_up: int = 0
+    """Their attempts that outlasted their patience."""
     failover_seconds: float | None = None
     """Until the standby was active and a new message had been delivered."""
     recovery: Recovery | None = None
@@ -112,6 +124,8 @@ class Injection:
             "acknowledged offline": self.acknowledged_offline,
             "delivered meanwhile": self.delivered_meanwhile,
             "bytes of writes lost": self.bytes_lost,
+            "devices admitted": self.devices_admitted,
+            "connects given up": self.connects_given_up,
         }
         effects = [f"{count} {name}" for name, count in counts.items() if count]
         if self.caught_qos2:
@@ -145,8 +159,16 @@ def schedule(options: Options, targets: Mapping[str, Sequence[str]]) -> Iterator
             (first, [one for one in own if one not in first], [one for one in faults if one not in own])
         )
         return (fault for part in parts for fault in choice.sample(part, len(part)))
-    by_name = {str(fault): fault for fault in faults}
+    by_name = {str(fault): fault for fault in (*faults, FLEET_STORM)}
     try:
         return iter([by_name[name] for name in options.faults])
     except KeyError as error:
         raise ValueError(f"This stack has no fault {error}: choose from {', '.join(by_name)}.") from None
+
+
+def with_storm(options: Options, faults: Iterator[Fault]) -> Iterator[Fault]:
+    """Add one storm to shuffled faults, at an early place that the seed chooses. Named faults stay as they are."""
+    if options.storm_devices and not options.faults:
+        yield from itertools.islice(faults, options.random("storm").randint(0, _MOST_BEFORE_STORM))
+        yield FLEET_STORM
+    yield from faults

@@ -29,15 +29,18 @@ from bench.chaos.faults import (
     STALL,
     STARVE,
     STOP,
+    STORM,
     TERMINATE,
     Fault,
     Injection,
     schedule,
+    with_storm,
 )
-from bench.chaos.history import NEVER, Failure, Message
+from bench.chaos.history import AFTERMATH, NEVER, Failure, Message
 from bench.chaos.plan import QOS_1_GROUP
 from bench.chaos.roamer import Roamer
 from bench.chaos.store_faults import Replica, denying
+from bench.chaos.storm import inject_storm
 
 # Ranges in seconds.
 _BETWEEN_FAULTS = (1.0, 4.0)
@@ -89,14 +92,14 @@ class Injector:
         """
         options, timeline = self._context.options, self._timeline
         ends_at = timeline.now() + options.seconds
-        for fault in schedule(options, self._deployment.targets):
+        for fault in with_storm(options, schedule(options, self._deployment.targets)):
             await asyncio.sleep(self._choice.uniform(*_BETWEEN_FAULTS))
-            if timeline.now() >= ends_at:
+            if (chosen_at := timeline.now()) >= ends_at:
                 return
             injection = Injection(fault, await self._choose_component(fault), timeline.now())
             timeline.announce(str(injection))
             failure = Failure(fault.role, injection.component, injection.at)
-            if fault.kind != REMOVE:  # A normal procedure excuses nothing.
+            if fault.kind not in (REMOVE, STORM):  # Normal events excuse nothing.
                 self._context.history.failures.append(failure)
             await self._inject(injection)
             timeline.record(f"{injection} is lifted")
@@ -106,13 +109,21 @@ class Injector:
             injection.lasted = failure.ended_at - injection.at
             timeline.announce(f"  over after {injection.lasted:.1f} s. {injection.effects}".rstrip())
             yield injection
-            ends_at += timeline.now() - failure.ended_at  # The caller's time, as for a backup, is extra.
+            # The caller's time, as for a backup, is extra. So is a storm's, which displaces no other fault.
+            ends_at += timeline.now() - (chosen_at if fault.kind == STORM else failure.ended_at)
 
     async def _choose_component(self, fault: Fault) -> str:
         if fault.target == "router":
             await self._components.ready(*self._deployment.stack.routers)
             async with self._context.expecting("exactly one active router"):
                 return await self._components.active_router()
+        if fault.kind == STORM:
+            await self._components.ready()
+            if (
+                self._context.history.failures
+            ):  # The last one must neither excuse the storm nor be blamed on it.
+                await asyncio.sleep(AFTERMATH)
+            return "all nodes without a spool"
         if fault.kind == HANDOVER:
             return await self._stall_dispatcher(self._deployment.targets[fault.target])
         component = self._choice.choice(self._deployment.targets[fault.target])
@@ -132,6 +143,7 @@ class Injector:
             REMOVE: self._remove,
             ROLLBACK: self._roll_back,
             DENY: self._deny,
+            STORM: partial(inject_storm, self._context),
         }
         await methods.get(injection.fault.kind, self._break_link)(injection)
 

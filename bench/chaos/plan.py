@@ -53,6 +53,8 @@ class Options:
     """TARGET:KIND of faults to inject once each, in order. Empty: all faults, shuffled by the seed."""
     backup: bool = False
     """Whether to take a backup between two faults."""
+    storm_devices: int = 2_000
+    """The devices of a storm. With 0, the shuffled faults include none."""
     namespace: str = ""
     """Letters and digits that set its client ids and topics apart from those of earlier runs on the same cluster."""
     presence: bool = False

@@ -43,6 +43,8 @@ class Experience:
     pings: int
     outstanding_pings: int
     longest_ping: float
+    late_pings: int
+    """Not answered within the keep-alive, after which a real client closes its connection."""
     lost_connections: int
     wills: int
 
@@ -149,6 +151,7 @@ class _Pair:
             pings=len(pings),
             outstanding_pings=len(unanswered),
             longest_ping=max(pings, default=0.0),
+            late_pings=sum(seconds > _KEEP_ALIVE for seconds in pings),
             lost_connections=period.lost_connections,
             wills=period.wills,
         )

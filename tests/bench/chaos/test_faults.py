@@ -5,7 +5,18 @@ from itertools import islice
 import pytest
 
 from bench.chaos.deployment import targets_of
-from bench.chaos.faults import KILL, RESET, SLOW, STALL, STARVE, Fault, all_faults, schedule
+from bench.chaos.faults import (
+    FLEET_STORM,
+    KILL,
+    RESET,
+    SLOW,
+    STALL,
+    STARVE,
+    Fault,
+    all_faults,
+    schedule,
+    with_storm,
+)
 from bench.chaos.plan import Options
 
 TARGETS = targets_of(gateways=2, edges=3)
@@ -53,3 +64,23 @@ def test_named_faults_occur_once_in_order():
     assert list(schedule(options, TARGETS)) == [Fault("sink", RESET), Fault("edge", KILL)]
     with pytest.raises(ValueError, match="no fault 'edge:kill': choose from gateway:kill"):
         schedule(options, targets_of(gateways=2, edges=0))
+
+
+@pytest.mark.parametrize("seed", range(1, 11))
+def test_every_seed_has_one_early_storm_and_keeps_its_other_faults(seed):
+    options = Options(seed)
+    faults = list(islice(with_storm(options, schedule(options, TARGETS)), 100))
+    assert FLEET_STORM in faults[:5]
+    faults.remove(FLEET_STORM)
+    assert faults == list(islice(schedule(options, TARGETS), 99))
+
+
+@pytest.mark.parametrize("names", [["edge:kill"], ["edge:kill", "fleet:storm"]])
+def test_named_faults_have_a_storm_only_by_name(names):
+    options = Options(faults=names)
+    assert list(map(str, with_storm(options, schedule(options, TARGETS)))) == names
+
+
+def test_no_storm_is_added_without_devices():
+    options = Options(storm_devices=0)
+    assert FLEET_STORM not in islice(with_storm(options, schedule(options, TARGETS)), 100)

@@ -48,3 +48,10 @@ def test_every_guarantee_and_a_backup_hold_when_nodes_and_the_router_fail(chaos)
     assert failover["failover_seconds"]
     assert removal["clients_moved"]
     assert {"sessions", "retained", "shared"} <= report["guarantees"]["Backup"]["checked"].keys()
+
+
+@pytest.mark.long
+def test_every_guarantee_holds_in_a_storm(chaos):
+    report = chaos("--gateways 2 --edges 2 --routers 1 --rate 0.5", "fleet:storm")
+    [storm] = report["injections"]
+    assert storm["devices_admitted"] == report["options"]["storm_devices"]

@@ -1,0 +1,41 @@
+"""The fault `fleet:storm`: many impatient devices arrive at once, beside the usual traffic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from admin.errors import AdminError
+from bench.chaos.context import RunContext
+from bench.chaos.faults import Injection
+from bench.chaos.history import CLOSED, NEVER, History
+from bench.fleet.links import Listeners
+from bench.fleet.storm import Storm, run_storm
+from bench.load.process import LoadError
+
+
+async def inject_storm(context: RunContext, injection: Injection) -> None:
+    """Run a storm, and add what it must not cause to the timeline's violations.
+
+    Raises:
+        AdminError: A bystander could not connect before it.
+    """
+    options, timeline, history = context.options, context.timeline, context.history
+    # An edge with a spool may go offline under load, and then owes no will.
+    ports = [node.port for node in history.nodes.values() if not node.spools]
+    storm = Storm(f"storm{options.namespace}{injection.at:.0f}", options.storm_devices, options.timeout)
+    try:
+        outcome = await run_storm(Listeners(ports), storm)
+    except LoadError as error:
+        raise AdminError(f"{injection} failed: {error}") from None
+    injection.devices_admitted = storm.devices - outcome.missing
+    injection.connects_given_up = outcome.attempts.given_up
+    for violation in (*outcome.violations, *dropped_clients(history, injection.at)):
+        timeline.violation(f"during {injection}, {violation}")
+
+
+def dropped_clients(history: History, since: float) -> Iterator[str]:
+    """Describe each accepted connection of the usual clients that has ended since then without the client's doing."""
+    for session in history.sessions:
+        for one in session.connections:
+            if one.accepted_at < NEVER and one.end.startswith(CLOSED) and one.ended_at >= since:
+                yield f"the connection of {session.client}@{one.node} was {one.end} at {one.ended_at:.1f} s"
