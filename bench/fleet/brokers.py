@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import subprocess
 import tarfile
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -15,6 +16,7 @@ from pathlib import Path
 import psutil
 
 from admin.errors import UsageError
+from admin.stack import sink
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.ports import LOOPBACK, require_free
 from admin.stack.supervisor import Part
@@ -33,6 +35,7 @@ from identity.stored_credentials import StoredCredentials
 _GATEWAYS = 2
 _FIXED_PORTS = range(20_000, 30_000)  # below the ephemeral ones, so that they stay free during a restart
 _SECONDS_TO_RESTART = 300.0
+_POLL_SECONDS = 0.2
 
 
 class FleetBroker(ABC):
@@ -125,7 +128,7 @@ class StackBroker(FleetBroker):
 
 
 class UpBroker(FleetBroker):
-    """`sluicemq up` of a source tree with its default settings, over TCP. It gets new ports at each start."""
+    """`sluicemq up` of a source tree without the admin server, over TCP. It can be started only once."""
 
     def __init__(self, folder: Path, source: Path) -> None:
         super().__init__()
@@ -134,8 +137,14 @@ class UpBroker(FleetBroker):
         self._pid = 0
 
     def start(self) -> None:
-        """The sink may still be starting afterwards."""
-        up = self._running.enter_context(running_up(self._folder / "data", source=self._source))
+        """Also wait for the sink, whose start would count as the devices' CPU."""
+        data = self._folder / "data"
+        up = self._running.enter_context(running_up(data, "--no-admin", source=self._source))
+        log, deadline = data / "logs" / "sink.log", time.monotonic() + sink.SECONDS_TO_START
+        while sink.STARTED not in log.read_text(errors="replace"):
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"the sink did not start: see {log}")
+            time.sleep(_POLL_SECONDS)
         self._pid = up.pid
         self.listeners = Listeners([address["port"] for address in up.ready["mqtt"]])
 
