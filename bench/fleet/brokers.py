@@ -33,7 +33,8 @@ from identity.database import open_database
 from identity.stored_credentials import StoredCredentials
 
 _GATEWAYS = 2
-_FIXED_PORTS = range(20_000, 30_000)  # below the ephemeral ones, so that they stay free during a restart
+_FIXED_PORTS = range(12_000, 16_000)
+"""Below the ephemeral ports and those of `free_ports`, so that they stay free during a restart."""
 _SECONDS_TO_RESTART = 300.0
 _POLL_SECONDS = 0.2
 

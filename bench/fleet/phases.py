@@ -162,7 +162,10 @@ class _Phases:
         """The time runs from the disruption until the last device is back, even if the broker is ready later."""
         began_at = time.monotonic()
         phase = await self._measure(lambda: asyncio.to_thread(disrupt), is_disruption=True)
-        return phase if phase.missing else replace(phase, seconds=max(0.0, self._fleet.last_in_at - began_at))
+        if phase.missing:
+            return phase
+        seconds = max(0.0, self._fleet.last_in_at - began_at)
+        return replace(phase, seconds=seconds, seconds_for_most=min(seconds, phase.seconds_for_most))
 
     async def _measure(
         self, begin: Callable[[], Awaitable[Sequence[bytes] | None]], is_disruption: bool = False
@@ -177,10 +180,13 @@ class _Phases:
             if is_disruption:  # processes are about to end
                 cpu.read()
         groups = [fleet.present, *(fleet.receivers[key] for key in beginning.result() or ())]
-        left = began_at + self._schedule.limit - time.monotonic()
-        await until(lambda: all(len(group) == size for group in groups), left)
+        deadline = began_at + self._schedule.limit
+        await until(lambda: min(map(len, groups)) >= 0.99 * size, deadline - time.monotonic())
+        seconds_for_most = time.monotonic() - began_at
+        await until(lambda: min(map(len, groups)) == size, deadline - time.monotonic())
         return PhaseOutcome(
             seconds=time.monotonic() - began_at,
+            seconds_for_most=seconds_for_most,
             missing=size - len(set.intersection(*groups)),
             attempts=Attempts(
                 *(now - then for now, then in zip(astuple(fleet.attempts), before, strict=True))
