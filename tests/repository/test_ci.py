@@ -25,6 +25,7 @@ REQUIRED = {
     "a router failover": "tests/routing/test_job.py::test_failover",
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
     "a chaos run": "tests/bench/chaos/test_run.py",
+    "a reconnect storm": "tests/storm/test_storm.py",
     "a slow Kafka": "tests/slow_kafka/",
     "Spark 3.5": "tests/packaging/test_spark_wheel.py::test_a_job_reads_and_writes",
     "Spark Connect": "tests/library/test_platforms.py::test_the_library_works_on[4.2-connect]",
