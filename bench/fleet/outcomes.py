@@ -63,7 +63,8 @@ class PhaseOutcome:
         """Everything in one line."""
         statuses = "" if self.wrong_statuses is None else f", {self.wrong_statuses:,} statuses offline"
         return (
-            f"{self.seconds:.1f} s (99 % in {self.seconds_for_most:.1f}), {self.missing:,} missing{statuses} | {self.attempts_text} | "
+            f"{self.seconds:.1f} s (99 % in {self.seconds_for_most:.1f}), {self.missing:,} missing{statuses} | "
+            f"{self.attempts_text} | "
             f"CPU {number(self.total_cpu_ms)} ms/device ({self.cpu_text}), generator {self.generator_cpu_ms:.2f} | "
             f"bystander {self.bystander_text}"
         )
