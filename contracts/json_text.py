@@ -7,7 +7,10 @@ read, so that it cannot crash a later writer.
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import Any
+
+import msgspec
 
 
 def load(value: bytes) -> Any:
@@ -17,6 +20,8 @@ def load(value: bytes) -> Any:
         ValueError: It is not JSON in UTF-8, or it contains a lone surrogate.
         RecursionError: It is nested too deeply.
     """
+    with suppress(msgspec.DecodeError):  # it is faster, but stricter: it knows neither NaN nor Infinity
+        return msgspec.json.decode(value)
     found = json.loads(value.decode())
     if b"\\u" in value:
         json.dumps(found, ensure_ascii=False).encode()  # raises UnicodeEncodeError, a ValueError
@@ -25,3 +30,6 @@ def load(value: bytes) -> Any:
 
 dump = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 """Write compact JSON. The encoder is shared because `json.dumps` with options creates one per call."""
+
+encode = msgspec.json.Encoder().encode
+"""The same bytes as `dump` in a tenth of the time, for values without floats, which it spells differently."""

@@ -363,6 +363,7 @@ SessionEvent = (
 )
 SessionAnswer = Granted | Rejected | ChangeWanted
 
+_SCALARS = frozenset({str, int, bool})
 _NAMES: dict[type, str] = {
     ConnectRequested: "connect",
     ConnectionEnded: "ended",
@@ -384,7 +385,7 @@ _NAMES: dict[type, str] = {
 
 def encode(event: SessionEvent | SessionAnswer) -> bytes:
     """The JSON of an event or answer."""
-    return _dump({"type": _NAMES[type(event)]} | as_fields(event))
+    return json_text.encode({"type": _NAMES[type(event)]} | as_fields(event))
 
 
 def headers_of(event: SessionEvent) -> Headers:
@@ -400,25 +401,22 @@ def by_offset(packet_ids: Sequence[int]) -> dict[int, int]:
 
 def encode_disconnect(wanted: DisconnectWanted) -> bytes:
     """The JSON of a record in `tbmq.client.disconnect.<node>`."""
-    return _dump(as_fields(wanted))
+    return json_text.encode(as_fields(wanted))
 
 
 def as_fields(value: Any) -> dict[str, Any]:
     """A record's JSON fields, without defaults and wills."""
-    fields: dict[str, Any] = {}
-    for name, field in value.__dataclass_fields__.items():
-        given = getattr(value, name)
-        if given != field.default and type(given) is not Will:
-            fields[name] = [_plain(item) for item in given] if type(given) is tuple else _plain(given)
-    return fields
+    return {
+        name: given if type(given) in _SCALARS else _plain(given)
+        for name, field in value.__dataclass_fields__.items()
+        if (given := getattr(value, name)) != field.default and type(given) is not Will
+    }
 
 
 def _plain(item: Any) -> Any:
+    if type(item) is tuple:
+        return [one if type(one) in _SCALARS else _plain(one) for one in item]
     return as_fields(item) if is_dataclass(item) else item
-
-
-def _dump(fields: dict[str, Any]) -> bytes:
-    return json_text.dump(fields).encode()
 
 
 def decode_event(

@@ -238,7 +238,7 @@ def encode(record: SessionRecord | SessionPart) -> bytes:
     fields = as_fields(record)
     if isinstance(record, SessionRecord) and record.pending is not None:
         fields["pending"] = as_fields(record.pending)
-    return json_text.dump(fields).encode()
+    return json_text.encode(fields)
 
 
 def headers_of(record: SessionRecord | SessionPart | None) -> Headers:

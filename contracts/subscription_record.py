@@ -95,7 +95,7 @@ def encode_value(record: SubscriptionRecord) -> bytes:
             value[name] = field
     if not record.online:
         value["online"] = False
-    return json_text.dump(value).encode()
+    return json_text.encode(value)
 
 
 def decode(key: bytes | None, value: bytes) -> SubscriptionRecord:

@@ -71,7 +71,8 @@ async def serve(config: NodeConfig) -> None:
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     # Records make several objects each and hardly a cycle: at Python's own threshold, collecting took a tenth of the
     # busy loop's time, and more while loading the logs.
-    gc.set_threshold(50_000, 20, 50)
+    # Survivors soon become old: in a reconnect storm, a large middle generation would take half a second to examine.
+    gc.set_threshold(50_000, 0, 500)
     signalled = asyncio.create_task(stopping.wait())
     while not stopping.is_set():
         async with AsyncExitStack() as shutdown:

@@ -35,7 +35,7 @@ log = logging.getLogger(__name__)
 
 _BUSY = 2  # events in a batch that suggest more to come. A transaction costs the same for one as for 100, …
 _PAUSE = 2.0  # … so the next ones accumulate for this multiple of the last batch's duration …
-_GATHER = 0.05  # … up to this many seconds
+_GATHER = 0.15  # … up to this many seconds
 _IDLE = 0.5  # seconds that a poll may wait; only timers and stopping depend on it
 _SOON = 0.1  # the same while a timer or a loss is near
 _READING = 0.02  # and while a share member's queue is being read

@@ -48,12 +48,12 @@ class PendingRoutes:
         """How many subscriptions in the cluster bypass their session's log."""
         self._positions: dict[int, int] = {}
         self._version: Headers = []
-        self._system_filters = 0
+        self._count = self._system_filters = 0
         self.system_version: Sequence[tuple[str, bytes]] | None = ()
         """`version(1)` at the last `snapshot`; None if a route could match a topic under `$SYS/`. For any thread."""
 
     def __len__(self) -> int:
-        return sum(len(nodes) for kinds in self._targets.values() for nodes in kinds.values())
+        return self._count
 
     def add(self, partition: int, offset: int, filter: str, node: str, kind: str = NODE) -> None:
         """Keep a route read at this position; within a partition offsets do not descend.
@@ -72,7 +72,9 @@ class PendingRoutes:
             self._system_filters += filter.startswith(SYSTEM_PREFIX)
             if shape := shape_of(filter):
                 self._shapes[shape] += 1
-        targets.setdefault(kind, {})[node] = offset
+        nodes = targets.setdefault(kind, {})
+        self._count += node not in nodes
+        nodes[node] = offset
         self._by_age.setdefault(partition, deque()).append((offset, filter, (kind, node)))
 
     def end(self, client_id: str, filter: str) -> None:
@@ -173,6 +175,7 @@ class PendingRoutes:
         self._invalidate(filter)
         targets = self._targets[filter]
         del targets[kind][node]
+        self._count -= 1
         if not targets[kind]:
             del targets[kind]
         if targets:

@@ -20,13 +20,16 @@ HIGHEST = 1_000
 """As many as may wait for a password check."""
 
 _QUEUEING = 0.4  # seconds that a connect may take beyond the base time; connected clients feel a part of it
+# Fewer connects than this make small batches, whose overhead is most of their time. Lowering the limit would not
+# shorten it, and only lower the rate. So they may take longer.
+_SMALL_LIMIT, _QUEUEING_IF_SMALL = 96, 1.0
 _BASE_FACTOR = 1.5  # the base time varies, and a distant Kafka needs room to raise the limit quickly
 # More is taken for other nodes' load. Without this bound, nodes would keep outbidding each other.
 _LONGEST_BASE, _ROUND_TRIPS = 1.0, 20
 _LARGEST_STEP = 2.0  # factor by which one round changes the limit
 _ROUND = 1.0  # seconds after which a round ends with the samples that it has
 _QUIET = 5.0  # seconds without a connect; the next storm may be of a more expensive kind
-_HOLD_FACTOR = 5.0  # times the target
+_HOLD_FACTOR = 3.0  # times the longer target
 
 
 class ConnectLimit:
@@ -43,12 +46,12 @@ class ConnectLimit:
     @property
     def target(self) -> float:
         """Seconds that the median connect should take."""
-        return _BASE_FACTOR * self._base + _QUEUEING
+        return _BASE_FACTOR * self._base + (_QUEUEING if self.value > _SMALL_LIMIT else _QUEUEING_IF_SMALL)
 
     @property
     def longest_hold(self) -> float:
         """Seconds after which a connect counts as stuck, for example behind a lost node, and makes room for others."""
-        return _HOLD_FACTOR * self.target
+        return _HOLD_FACTOR * (_BASE_FACTOR * self._base + _QUEUEING_IF_SMALL)
 
     def began(self, in_progress: int, now: float) -> None:
         """A connect has begun; `in_progress` includes it."""

@@ -156,8 +156,7 @@ class Connection(ClientState, asyncio.Protocol):
     def eof_received(self) -> bool:
         """The client sends no more. Returns whether to keep the socket half open for answers to its backlog."""
         self._has_left = self._has_eof = True
-        self.core.receive_eof(self._loop.time())
-        self._advance()
+        self._end_input()
         transport = self._transport
         if transport is None:
             return False
@@ -169,15 +168,27 @@ class Connection(ClientState, asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - asyncio's signature
         """The socket is gone. Packets that were read from it still take effect."""
-        self.core.receive_eof(self._loop.time())
         self._transport = None
         self._unsent = None
         self._limit_unsent()
+        if not self._has_eof:
+            self._end_input()
         self._advance()
         if self._timer:
             self._timer.cancel()
         if self.left is not None:
             self.left(self)
+
+    def _end_input(self) -> None:
+        """The end of an idle client can wait its turn. Packets that others may depend on do not."""
+        if self.core.state is State.CONNECTED and not self.core.has_pending_input:
+            self._outbox.departures.add(self._receive_eof)
+        else:
+            self._receive_eof()
+
+    def _receive_eof(self) -> None:
+        self.core.receive_eof(self._loop.time())
+        self._advance()
 
     def pause_writing(self) -> None:
         """The write buffer is full."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Protocol
 
+from edge.gateway.connections.departures import Departures
 from telemetry.counters import Counters
 
 
@@ -18,6 +19,7 @@ class Outbox:
     def __init__(self, counters: Counters | None = None) -> None:
         self.counters = counters or Counters()
         """Where the connections count their bytes."""
+        self.departures = Departures()
         self._loop = asyncio.get_running_loop()
         self._dirty: list[_Flushable] = []
 
