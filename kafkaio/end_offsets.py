@@ -65,6 +65,7 @@ class EndOffsets:
             answered(ends)
 
     def _tick(self) -> None:
+        self._advance()  # first: the answer may only have waited for this loop
         self._timer = None
         if (query := self._query) is None:
             return
@@ -74,4 +75,3 @@ class EndOffsets:
             if (cause := query.error.str()) != self._logged:  # it may be the same for hours
                 log.warning("Clients are waiting for the end offsets of %s: %s", query.topics[0], cause)
                 self._logged = cause
-        self._advance()

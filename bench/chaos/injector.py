@@ -6,7 +6,7 @@ A restarted sink or standby router is waited for only by the next fault that con
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from itertools import takewhile
@@ -132,7 +132,7 @@ class Injector:
         return component
 
     async def _inject(self, injection: Injection) -> None:
-        methods = {
+        methods: dict[str, Callable[[Injection], Awaitable[None]]] = {
             KILL: self._end,
             TERMINATE: self._end,
             STOP: self._freeze,

@@ -75,7 +75,8 @@ class StackBroker(FleetBroker):
         count = _GATEWAYS + variant.edges
         ports = _consecutive_ports(3 * count)
         tcp, websocket, tls = ports[:count], ports[count : 2 * count], ports[2 * count :]
-        settings, authority = {}, None
+        settings: dict[str, str] = {}
+        authority = None
         if variant.hashing:
             url = f"sqlite:///{folder / 'identity.db'}"
             _store_users(url, users, variant.hashing)

@@ -51,7 +51,8 @@ def read_publish(first_byte: int, body: bytes) -> tuple[bytes, bytes, bytes]:
 
 def split(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
     """The first byte and the body of each whole packet, and the bytes after the last."""
-    found, start, size = [], 0, len(data)
+    found: list[tuple[int, bytes]] = []
+    start, size = 0, len(data)
     while True:
         at, length, shift = start + 1, 0, 0
         while at < size and data[at] & 0x80:

@@ -22,6 +22,7 @@ log = logging.getLogger(__name__)
 
 _IDLE = 10  # intervals between probes while there is no route to prune
 _UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
+_PRUNED_AT_ONCE = 2_000  # routes of a partition per loop iteration: about 10 ms
 _WARN_SECONDS = 60.0  # between warnings while it stays down
 
 
@@ -35,32 +36,39 @@ class RoutePruner:
     def __init__(self, topic: str, source_partitions: int, appender: Appender, routes: PendingRoutes) -> None:
         self._topic, self._partitions = topic, source_partitions
         self._appender, self._routes = appender, routes
-        self._is_writing = False
+        self._is_busy = False
 
     def request(self, versions: Sequence[int]) -> None:
         """Try to prune the routes before these offsets of the subscription log. The caller retries."""
         required = [self._routes.prunable(*entry) for entry in enumerate(versions)]
-        if self._is_writing or not any(required):
+        if self._is_busy or not any(required):
             return
-        self._is_writing = True
+        self._is_busy = True
         reports: list[KafkaError | None] = []
 
         def written(error: KafkaError | None, _record: Message) -> None:
             reports.append(error)
             if len(reports) < self._partitions:
                 return
-            self._is_writing = False
             if errors := [report for report in reports if report is not None]:
+                self._is_busy = False
                 log.warning(
                     "Kafka rejected a fence; routes stay pending until a retry succeeds: %s", errors[0]
                 )
-                return
-            for table_partition, version in enumerate(required):
-                self._routes.prune(table_partition, version)
+            else:
+                self._prune(required)
 
         headers = encode_fence_headers(required)
         for partition in range(self._partitions):
             self._appender.enqueue(self._topic, None, PROBE_KEY.encode(), headers, written, partition)
+
+    def _prune(self, versions: Sequence[int]) -> None:
+        for partition, version in enumerate(versions):
+            self._routes.prune(partition, version, _PRUNED_AT_ONCE)
+        if any(self._routes.prunable(*entry) for entry in enumerate(versions)):
+            asyncio.get_running_loop().call_soon(self._prune, versions)
+        else:
+            self._is_busy = False
 
 
 class Prober:

@@ -6,6 +6,7 @@ there may need it; at worst, the node drops a record.
 
 from __future__ import annotations
 
+import math
 from collections import Counter, deque
 from collections.abc import Collection, Iterator, Sequence
 
@@ -104,10 +105,11 @@ class PendingRoutes:
         rows = self._by_age.get(partition)
         return min(version, rows[-1][0] + 1) if rows and rows[0][0] < version else 0
 
-    def prune(self, partition: int, version: int) -> None:
-        """Forget what the router's table holds: the partition's routes before this offset."""
+    def prune(self, partition: int, version: int, most: float = math.inf) -> None:
+        """Forget what the router's table holds: up to `most` of the partition's routes before this offset."""
         rows = self._by_age.get(partition, ())
-        while rows and rows[0][0] < version:
+        while rows and rows[0][0] < version and most > 0:
+            most -= 1
             offset, filter, (kind, node) = rows.popleft()
             # Else it has ended, or a newer record of the same route follows.
             if self._targets.get(filter, {}).get(kind, {}).get(node) == offset:

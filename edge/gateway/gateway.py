@@ -111,7 +111,9 @@ class Edge:
             tracing,
             budget,
         )
-        self.listeners = Listeners(config, connect, counters, admission)
+        self.listeners = Listeners(
+            config, connect, counters, admission, config.max_packet_size, config.address_rates
+        )
         drain = self.sessions.drain
         link_indicators |= admission_indicators(counters, admission.state)
         link_indicators |= quota_indicators(counters, subscription=self.subscribing.quota.usage)

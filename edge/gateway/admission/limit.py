@@ -25,7 +25,8 @@ _QUEUEING = 0.4  # seconds that a connect may take beyond the base time; connect
 _SMALL_LIMIT, _QUEUEING_IF_SMALL = 96, 1.0
 _BASE_FACTOR = 1.5  # the base time varies, and a distant Kafka needs room to raise the limit quickly
 # More is taken for other nodes' load. Without this bound, nodes would keep outbidding each other.
-_LONGEST_BASE, _ROUND_TRIPS = 1.0, 20
+_LONGEST_BASE, _MOST_ROUND_TRIPS = 1.0, 20
+_FEWEST_ROUND_TRIPS = 7  # of a connect; a storm can begin before any has been measured
 _LARGEST_STEP = 2.0  # factor by which one round changes the limit
 _ROUND = 1.0  # seconds after which a round ends with the samples that it has
 _QUIET = 5.0  # seconds without a connect; the next storm may be of a more expensive kind
@@ -56,6 +57,7 @@ class ConnectLimit:
     def began(self, in_progress: int, now: float) -> None:
         """A connect has begun; `in_progress` includes it."""
         if in_progress == 1 and now - self._active_at > _QUIET:
+            self._base = max(self._base, self._round_trip.limit(0, _FEWEST_ROUND_TRIPS))
             self._begin_round(INITIAL, now)
         self._peak, self._active_at = max(self._peak, in_progress), now
 
@@ -70,7 +72,7 @@ class ConnectLimit:
 
     def _next_value(self, seconds: float) -> int:
         if self._peak <= LOWEST or self.value == LOWEST or seconds < self._base:
-            self._base = min(seconds, self._round_trip.limit(_LONGEST_BASE, _ROUND_TRIPS))
+            self._base = min(seconds, self._round_trip.limit(_LONGEST_BASE, _MOST_ROUND_TRIPS))
         step = min(max(self.target / max(seconds, 1e-3), 1 / _LARGEST_STEP), _LARGEST_STEP)
         proven = max(_LARGEST_STEP * self._peak, INITIAL)  # a limit that is not reached says nothing
         return round(max(min(self.value * step, proven, HIGHEST), LOWEST))

@@ -8,11 +8,11 @@ so that a patient client does not starve.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Hashable, Iterator
+from collections.abc import Iterator
 from itertools import chain
 from typing import Generic, TypeVar
 
-Item = TypeVar("Item", bound=Hashable)
+Item = TypeVar("Item")
 
 RECENT_SECONDS = 1.0
 """How long a client counts as recent. Impatient ones wait 5 s for everything."""

@@ -9,6 +9,7 @@ from pydantic import field_validator
 from configuration.rates import Window, parse_windows
 from configuration.sections.limits import LimitSection
 from contracts.session_event import NEVER
+from edge.gateway.limits.address_rates import AddressRates
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 
@@ -71,9 +72,10 @@ class LimitSettings(LimitSection):
         return parse_windows(self.connection_rate)
 
     @property
-    def address_windows(self) -> tuple[Window, ...]:
-        """New connections per address."""
-        return parse_windows(self.address_rate)
+    def address_rates(self) -> AddressRates | None:
+        """A new limit on the connections of each address; None if there is none."""
+        windows = parse_windows(self.address_rate)
+        return AddressRates(windows) if windows else None
 
     @property
     def longest_sessions(self) -> ExpiryLimits:

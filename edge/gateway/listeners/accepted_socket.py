@@ -6,20 +6,68 @@ import asyncio
 import select
 import socket
 import time
-from typing import TYPE_CHECKING
+from dataclasses import dataclass
+from typing import Protocol
 
 from edge.gateway.connections.connection import Connection
+from edge.gateway.limits.address_rates import AddressRates
+from edge.gateway.listeners.certificates import Certificates
 from edge.gateway.listeners.proxy_header import ProxyHeader, ProxyHeaderError
 from edge.mqtt.errors import RemoteProtocolError
 from edge.mqtt.framing import Framer
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
-if TYPE_CHECKING:
-    from edge.gateway.listeners.guarded_port import GuardedPort
-
 _SHUTDOWN_TIMEOUT = 5.0  # seconds for a client to complete the TLS shutdown
 _PEEK_BYTES = 65_536
 _HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # only Linux has the first
+
+
+@dataclass(frozen=True)
+class Guards:
+    """A listener's checks."""
+
+    handshake_timeout: float
+    """Seconds for the TLS handshake."""
+    silence_timeout: float
+    """Seconds for the PROXY header and the first byte after it."""
+    is_plain: bool
+    """Whether MQTT begins at once, without TLS or WebSocket."""
+    certificates: Certificates | None = None
+    """None without TLS."""
+    is_proxied: bool = False
+    """Whether a PROXY header comes first."""
+    max_connections: int = 0
+    """Includes connections that wait or are being checked; 0 for no limit."""
+    rates: AddressRates | None = None
+    """Shared by all listeners; None for no limit."""
+
+
+class Port(Protocol):
+    """The `GuardedPort` that has accepted a socket, and keeps track of it."""
+
+    guards: Guards
+    loop: asyncio.AbstractEventLoop
+
+    def is_within_rate(self, address: object) -> bool:
+        """Whether an address is within its rate; a rejection is counted."""
+
+    def spoke(self, accepted: AcceptedSocket) -> None:
+        """Its client has sent something, so it waits for its turn."""
+
+    def discard(self, accepted: AcceptedSocket) -> None:
+        """It was closed unread."""
+
+    def create_connection(self, accepted: AcceptedSocket) -> tuple[Connection, asyncio.Protocol]:
+        """Its turn has come. This starts its CONNECT timeout."""
+
+    def handed_over(self, accepted: AcceptedSocket) -> None:
+        """Its handshake has ended, in whatever way."""
+
+    def handshake_failed(self, address: object, error: Exception) -> None:
+        """Count and log it."""
+
+    def closed(self, connection: Connection) -> None:
+        """A connection's socket is gone."""
 
 
 class AcceptedSocket:
@@ -27,7 +75,7 @@ class AcceptedSocket:
 
     __slots__ = ("_address", "_header", "_origin", "_port", "_socket", "_task", "_timer", "spoke_at")
 
-    def __init__(self, port: GuardedPort, accepted: socket.socket, address: object) -> None:
+    def __init__(self, port: Port, accepted: socket.socket, address: object) -> None:
         """Call `read_start` next."""
         self._port, self._socket, self._address = port, accepted, address
         self._header = ProxyHeader() if port.guards.is_proxied else None

@@ -13,13 +13,10 @@ import os
 import socket
 from collections import OrderedDict
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
-from edge.gateway.limits.address_rates import AddressRates
-from edge.gateway.listeners.accepted_socket import AcceptedSocket
-from edge.gateway.listeners.certificates import Certificates
+from edge.gateway.listeners.accepted_socket import AcceptedSocket, Guards
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
@@ -33,26 +30,6 @@ _ERROR_PAUSE = 1.0  # seconds until the next try when the process has no descrip
 
 Shell = Callable[[], tuple[Connection, asyncio.Protocol]]
 """Creates a connection and the protocol for its transport."""
-
-
-@dataclass(frozen=True)
-class Guards:
-    """A listener's checks."""
-
-    handshake_timeout: float
-    """Seconds for the TLS handshake."""
-    silence_timeout: float
-    """Seconds for the PROXY header and the first byte after it."""
-    is_plain: bool
-    """Whether MQTT begins at once, without TLS or WebSocket."""
-    certificates: Certificates | None = None
-    """None without TLS."""
-    is_proxied: bool = False
-    """Whether a PROXY header comes first."""
-    max_connections: int = 0
-    """Includes connections that wait or are being checked; 0 for no limit."""
-    rates: AddressRates | None = None
-    """Shared by all listeners; None for no limit."""
 
 
 class GuardedPort:
@@ -124,7 +101,7 @@ class GuardedPort:
     # from accepted sockets
 
     def is_within_rate(self, address: object) -> bool:
-        """Whether an address is within its rate; a rejection is counted."""
+        """See `Port`."""
         rates = self.guards.rates
         if rates is None or not isinstance(address, tuple) or rates.admit(str(address[0]), self.loop.time()):
             return True
@@ -133,15 +110,15 @@ class GuardedPort:
         return False
 
     def spoke(self, accepted: AcceptedSocket) -> None:
-        """Its client has sent something, so it waits for its turn."""
+        """See `Port`."""
         self._admission.add(accepted)
 
     def discard(self, accepted: AcceptedSocket) -> None:
-        """It was closed unread."""
+        """See `Port`."""
         del self._unread[accepted]
 
     def create_connection(self, accepted: AcceptedSocket) -> tuple[Connection, asyncio.Protocol]:
-        """Its turn has come. This starts its CONNECT timeout."""
+        """See `Port`."""
         connection, protocol = self._shell()
         connection.left = self.closed
         del self._unread[accepted]
@@ -150,16 +127,16 @@ class GuardedPort:
         return connection, protocol
 
     def handed_over(self, accepted: AcceptedSocket) -> None:
-        """Its handshake has ended, in whatever way."""
+        """See `Port`."""
         self._opening.discard(accepted)
 
     def handshake_failed(self, address: object, error: Exception) -> None:
-        """Count and log it."""
+        """See `Port`."""
         self._counters.failed_handshakes += 1
         log.info("closed a connection from %s before MQTT: %s", address, str(error) or "timed out")
 
     def closed(self, connection: Connection) -> None:
-        """A connection's socket is gone."""
+        """See `Port`."""
         self._connections.discard(connection)
         self._admission.handshake_ended(connection)
 

@@ -8,13 +8,13 @@ from collections.abc import Callable
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.address_rates import AddressRates
+from edge.gateway.listeners.accepted_socket import Guards
 from edge.gateway.listeners.certificates import Certificates
 from edge.gateway.listeners.descriptors import DescriptorBudget
 from edge.gateway.listeners.expiry import ExpiryCollector
-from edge.gateway.listeners.guarded_port import GuardedPort, Guards, Shell
-from edge.gateway.listeners.settings import WEBSOCKET_PATH
+from edge.gateway.listeners.guarded_port import GuardedPort, Shell
+from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
 from edge.gateway.listeners.websocket import WebSocket
-from edge.gateway.settings.config import GatewayConfig
 from telemetry.counters import Counters
 
 _BACKLOG = 4096  # pending connections; a failed node's clients all arrive at once
@@ -29,10 +29,12 @@ class Listeners:
 
     def __init__(
         self,
-        config: GatewayConfig,
+        config: ListenerSettings,
         connection: Callable[[], Connection],
         counters: Counters,
         admission: ConnectAdmission,
+        max_packet_size: int,
+        rates: AddressRates | None = None,
     ) -> None:
         self._config = config
         self._connection = connection
@@ -42,7 +44,7 @@ class Listeners:
         self.descriptors = DescriptorBudget(self._open, admission, counters)
         self._watch: asyncio.TimerHandle | None = None
         # Twice a packet, so that a slightly oversize one gets the MQTT reason code 0x95.
-        self._maximum_message_size = 2 * config.max_packet_size
+        self._maximum_message_size = 2 * max_packet_size
         self.tcp: tuple[str, int] = (config.host, config.port)
         """The TCP listener's address, if it is enabled."""
         self.websocket: tuple[str, int] | None = None
@@ -54,7 +56,7 @@ class Listeners:
         certificates = config.load_certificates()
         self._certificates = list(certificates.values())
         self.expiries = ExpiryCollector(lambda: {name: one.expiries for name, one in certificates.items()})
-        self._rates = AddressRates(config.address_windows) if config.address_windows else None
+        self._rates = rates
         self._guards_of_tcp = self._guards(config.tcp_proxied, config.tcp_max_connections, is_plain=True)
         self._guards_of_websocket = self._guards(config.ws_proxied, config.ws_max_connections)
         self._guards_of_tls = self._guards_of_wss = None

@@ -14,6 +14,7 @@ from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from kafkaio import KafkaError, Message
+from tests.live.peers import eventually
 
 PARTITIONS = (0, 1)  # of both the publishes and the subscriptions
 REJECTED = KafkaError(KafkaError.NOT_ENOUGH_REPLICAS)
@@ -160,6 +161,16 @@ async def test_no_fence_is_written_without_routes_to_prune():
     cluster.settle(cluster.start(1))
     cluster.settle(cluster.start(2))
     assert [one["fence"] for one in cluster.logs[0] if "fence" in one] == [b"0,1"] * len(cluster.coordinators)
+
+
+async def test_many_routes_are_pruned_over_several_loop_iterations():
+    cluster = Cluster()
+    for _ in range(5_000):
+        cluster.subscribe(0)
+    cluster.settle(cluster.start(1))
+    routes = cluster.coordinators[0].routes
+    assert 0 < len(routes) < 5_000
+    await eventually(lambda: len(routes) == 0, "all are pruned")
 
 
 async def test_a_false_answer_cannot_make_a_fence_that_no_table_meets():

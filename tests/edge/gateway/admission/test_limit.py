@@ -40,6 +40,7 @@ def storm(limits, *, delay, per_second, seconds, began_at=100.0):
         pytest.param(0.02, 1_000, 15, id="fast machine"),
         pytest.param(0.05, 100, 30, id="slow machine"),
         pytest.param(0.02, 30, 60, id="passwords"),
+        pytest.param(0.6, 600, 60, id="remote site"),
         pytest.param(1.0, 400, 90, id="distant Kafka"),
         pytest.param(8.0, 60, 1_200, id="very slow Kafka"),
     ],

@@ -141,7 +141,14 @@ async def open_listeners(**settings: Any) -> AsyncIterator[tuple[FakeGateway, Li
     admission = fake_gateway.admission = ConnectAdmission(
         fake_gateway.counters, Rate(config.connection_windows), RoundTrip(10)
     )
-    listeners = Listeners(config, fake_gateway.over_tcp, fake_gateway.counters, admission)
+    listeners = Listeners(
+        config,
+        fake_gateway.over_tcp,
+        fake_gateway.counters,
+        admission,
+        config.max_packet_size,
+        config.address_rates,
+    )
     await listeners.open()
     try:
         yield fake_gateway, listeners

@@ -211,7 +211,9 @@ async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
     config = GatewayConfig(node="gw1", kafka="none", port=0, tls_port=0, ws_port=0, wss_port=0, **every)
     fake_gateway = FakeGateway(ServerLimits())
     admission = ConnectAdmission(fake_gateway.counters, Rate(()), RoundTrip(10))
-    listeners = Listeners(config, fake_gateway.over_tcp, fake_gateway.counters, admission)
+    listeners = Listeners(
+        config, fake_gateway.over_tcp, fake_gateway.counters, admission, config.max_packet_size
+    )
     where = await listeners.open()
     assert listeners.tls
     assert listeners.websocket
@@ -225,7 +227,9 @@ async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
     }
     taken = GatewayConfig(node="gw2", kafka="none", port=0, tls_port=listeners.tls[1], **settings)
     with pytest.raises(OSError, match="in use") as raised:
-        await Listeners(taken, fake_gateway.over_tcp, fake_gateway.counters, admission).open()
+        await Listeners(
+            taken, fake_gateway.over_tcp, fake_gateway.counters, admission, config.max_packet_size
+        ).open()
     assert raised.value.filename == f"127.0.0.1:{listeners.tls[1]}"
     listeners.close()
 
