@@ -6,6 +6,7 @@ import asyncio
 import logging
 import ssl
 from typing import Any, Literal, cast
+from unittest.mock import Mock
 
 import paho.mqtt.client as paho
 import pytest
@@ -241,4 +242,4 @@ def test_a_missing_certificate_is_reported() -> None:
     ):
         config = GatewayConfig(node="gw1", kafka="none", **cast(Any, {enabled: True}))
         with pytest.raises(CertificateFilesError, match=words):
-            Listeners(config, lambda: pytest.fail("nobody comes"), Counters(), config.max_packet_size)
+            Listeners(config, lambda: pytest.fail("nobody comes"), Counters(), Mock(), config.max_packet_size)
