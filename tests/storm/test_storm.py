@@ -1,5 +1,10 @@
 """More impatient devices than a gateway can admit within their patience all get in, and harm nobody."""
 
+import asyncio
+import re
+from itertools import pairwise
+
+import httpx
 import pytest
 import uvloop
 
@@ -8,21 +13,39 @@ from bench.fleet.client import Retries
 from bench.fleet.links import Listeners
 from bench.fleet.storm import Storm, run_storm
 from bench.load.connections import allow_files
+from bench.load.process import ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
 # The devices cost several times their patience in CPU alone, and retry at once. A gateway that starts every CONNECT
 # then serves only clients that have left, on a much faster machine too.
 STORM = Storm("storm", devices=5_000, limit=180, retries=Retries(patience=2.5, pause=(0.2, 1.0)))
+BALANCER_CHECK = re.search(r"httpchk GET (\S+)", (ROOT / "docs/deploy/haproxy.cfg").read_text())[1]
+
+
+async def watched_storm(port, metrics_url):
+    """The outcome, whether each of a balancer's checks passed, and the waiting connects at each."""
+    storm, passed, waiting = asyncio.create_task(run_storm(Listeners([port]), STORM)), [], []
+    async with httpx.AsyncClient(base_url=metrics_url.removesuffix("/metrics"), trust_env=False) as http:
+        while not (await asyncio.wait([storm], timeout=1))[0]:
+            try:
+                passed.append((await http.get(BALANCER_CHECK, timeout=3)).is_success)
+            except httpx.TimeoutException:
+                passed.append(False)
+            text = (await http.get("/metrics", timeout=60)).text
+            waiting += map(float, re.findall(r"^sluicemq_gateway_connects_waiting (.+)", text, re.MULTILINE))
+    return storm.result(), passed, waiting
 
 
 def test_all_devices_of_a_storm_get_in_and_connected_clients_are_unharmed(tmp_path):
     # The gateway inherits the limit, and also holds sockets that were given up.
     allow_files(3 * STORM.devices)
     with embedded_stack(StackOptions(tmp_path, gateways=1, default_partitions=1)) as stack:
-        outcome = uvloop.run(run_storm(Listeners([stack.mqtt[0].port]), STORM))
+        outcome, passed, waiting = uvloop.run(watched_storm(stack.mqtt[0].port, stack.metrics["gw1"]))
         restarts = stack.restarts("gw1")
 
     assert outcome.violations == [], outcome
     assert outcome.bystander.pings > outcome.bystander.outstanding_pings
     assert restarts == 0
+    assert max(waiting) > 0
+    assert all(map(any, pairwise(passed))), "a balancer removes a node after two failed checks"
