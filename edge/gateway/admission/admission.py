@@ -121,10 +121,11 @@ class ConnectAdmission:
         if self._timer is None and (
             self._sockets or self._handshakes or connects.waiting or connects.in_progress
         ):
-            self._timer = self._loop.call_later(_TICK, self._tick)
+            self._timer = self._loop.call_later(_TICK, self._tick, time.monotonic() + _TICK)
 
-    def _tick(self) -> None:
+    def _tick(self, due_at: float) -> None:
         self._timer = None
+        self._connects.limit.loop_delayed(time.monotonic() - due_at)
         if not self._is_scheduled:
             self._advance()
         self._keep_ticking()

@@ -3,7 +3,8 @@
 A few connects at a time take the *base* time, which is mostly round trips to Kafka or an authentication service. More
 of them share those round trips and cost less each, until the node or the session owners are busy; from then on they
 only take longer. So the limit is scaled to keep a connect somewhat above the base time. Many edges that overload one
-coordinator all see its delay, and all back off.
+coordinator all see its delay, and all back off. The limit also falls if connects delay the event loop, because each
+message of a connected client needs several of its iterations.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ _QUEUEING = 0.4  # seconds that a connect may take beyond the base time; connect
 # Fewer connects than this make small batches, whose overhead is most of their time. Lowering the limit would not
 # shorten it, and only lower the rate. So they may take longer.
 _SMALL_LIMIT, _QUEUEING_IF_SMALL = 96, 1.0
+_LOOP_DELAY = 0.15  # seconds; the longest in a round
 _BASE_FACTOR = 1.5  # the base time varies, and a distant Kafka needs room to raise the limit quickly
 # More is taken for other nodes' load. Without this bound, nodes would keep outbidding each other.
 _LONGEST_BASE, _MOST_ROUND_TRIPS = 1.0, 20
@@ -42,6 +44,7 @@ class ConnectLimit:
         self._base = 0.0
         self._samples: list[float] = []
         self._peak = 0
+        self._loop_delay = 0.0
         self._round_began_at = self._active_at = 0.0
 
     @property
@@ -70,12 +73,20 @@ class ConnectLimit:
         if len(self._samples) >= self.value // 2 or now - self._round_began_at >= _ROUND:
             self._begin_round(self._next_value(median(self._samples)), now)
 
+    def loop_delayed(self, seconds: float) -> None:
+        """A timer has run this late."""
+        self._loop_delay = max(self._loop_delay, seconds)
+
     def _next_value(self, seconds: float) -> int:
         if self._peak <= LOWEST or self.value == LOWEST or seconds < self._base:
             self._base = min(seconds, self._round_trip.limit(_LONGEST_BASE, _MOST_ROUND_TRIPS))
-        step = min(max(self.target / max(seconds, 1e-3), 1 / _LARGEST_STEP), _LARGEST_STEP)
+        by_duration = self.value * self.target / max(seconds, 1e-3)
+        # Not below a small limit: the delay then has other causes, and connects must still progress.
+        by_loop_delay = max(self.value * _LOOP_DELAY / max(self._loop_delay, 1e-3), _SMALL_LIMIT)
         proven = max(_LARGEST_STEP * self._peak, INITIAL)  # a limit that is not reached says nothing
-        return round(max(min(self.value * step, proven, HIGHEST), LOWEST))
+        wanted = min(by_duration, by_loop_delay, proven, self.value * _LARGEST_STEP, HIGHEST)
+        return round(max(wanted, self.value / _LARGEST_STEP, LOWEST))
 
     def _begin_round(self, value: int, now: float) -> None:
-        self.value, self._samples, self._peak, self._round_began_at = value, [], 0, now
+        self.value, self._round_began_at = value, now
+        self._samples, self._peak, self._loop_delay = [], 0, 0.0

@@ -16,7 +16,7 @@ Item = TypeVar("Item")
 
 RECENT_SECONDS = 1.0
 """How long a client counts as recent. Impatient ones wait 5 s for everything."""
-OLDEST_SHARE = 16
+OLDEST_SHARE = 32
 """One turn in so many goes to the oldest client. It is often wasted, because that one is about to leave."""
 BRIEF_SECONDS = 0.1
 """A shorter wait is no overload, so the CONNECT takes effect even if its client has closed (I15)."""

@@ -71,3 +71,16 @@ def test_a_high_limit_does_not_outlast_its_storm():
     assert limit.value == HIGHEST
     limit.began(1, 200)
     assert limit.value == INITIAL
+
+
+def test_a_delayed_event_loop_lowers_the_limit_but_not_to_nothing():
+    limit = new_limit()
+    storm([limit], delay=0.02, per_second=10_000, seconds=3)
+    values = []
+    for now in range(105, 115):
+        limit.began(limit.value, now)
+        limit.loop_delayed(0.5)
+        limit.finished(now, now + 0.02)
+        values.append(limit.value)
+    assert values == sorted(values, reverse=True)
+    assert INITIAL < values[-1] < 100
