@@ -145,7 +145,7 @@ class ConnectRequested:
     will: Will | None = None
     """In the record's headers."""
     connected_at_ms: int = 0
-    """From a remote edge, whose `at_ms` the intake replaces: when the client connected, by the cluster's clock."""
+    """When the client connected, by the cluster's clock: if it has waited, or if an edge's intake replaces `at_ms`."""
     credentials: str = ""
     """The provider and name that authenticated it, such as `basic:sensors`; empty without authentication."""
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
@@ -275,7 +276,7 @@ class Clients:
             connection.host,
             connection.keep_alive,
             will_of(connection),
-            connected_at_ms=self._context.clock.epoch_ms(handle.connected_at),
+            connected_at_ms=self._connected_at_ms(handle),
             credentials=connection.credentials,
         )
         self._send(handle, request)
@@ -345,6 +346,13 @@ class Clients:
         return (
             self._link.stalled_for > GRANT_TIMEOUT if self._spooling is None else self._spooling.is_congested
         )
+
+    def _connected_at_ms(self, handle: SessionHandle) -> int:
+        """So that the owner rejects a CONNECT that has waited while its client connected elsewhere; 0 for now."""
+        if self._link.is_remote:
+            return self._context.clock.epoch_ms(handle.connected_at)
+        waited = time.monotonic() - handle.connected_at
+        return epoch_ms() - round(1_000 * waited) if waited > _OVERTAKEN else 0
 
     def _send(self, handle: SessionHandle, event: ConnectRequested | Ended) -> None:
         if self._spooling is not None:

@@ -11,7 +11,9 @@ import pytest
 
 from admin.demo.client import ConnectionLostError
 from admin.stack.gateway import MqttAddress
+from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
+from edge.mqtt.writing import write_packet
 from tests.coordinator.sessions.test_cluster import join, present
 
 if TYPE_CHECKING:
@@ -90,3 +92,17 @@ async def test_publishes_above_the_rate_are_rejected(start: Starting, unique: Ca
     again = await join(address, older._name, version=V3_1_1, clean_start=True)
     with pytest.raises(ConnectionLostError):
         await again.publish("t", qos=1)  # reconnecting does not reset the rate
+
+
+async def test_a_connect_that_waited_does_not_take_over_from_its_clients_retry_elsewhere(start, unique):
+    """Its socket still looks open, as when a NAT has dropped it."""
+    (_, busy), (_, other) = await asyncio.gather(start("gw1", connection_rate="1:6"), start("gw2"))
+    await join(busy, unique("first"), 0)
+    name = unique("device")
+    reader, writer = await asyncio.open_connection(busy.host, busy.port)
+    writer.write(write_packet(Connect(name, V3_1_1, clean_start=False), V3_1_1))
+    retry = await join(other, name, 300)
+    async with asyncio.timeout(_TIMEOUT):
+        assert await reader.read(4) == b""
+    writer.close()
+    await retry.ping()
