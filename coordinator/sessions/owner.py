@@ -35,7 +35,8 @@ log = logging.getLogger(__name__)
 
 _BUSY = 2  # events in a batch that suggest more to come. A transaction costs the same for one as for 100, …
 _PAUSE = 2.0  # … so the next ones accumulate for this multiple of the last batch's duration …
-_GATHER = 0.15  # … up to this many seconds
+_GATHER = 0.05  # … up to this many seconds …
+_MANY, _GATHER_MANY = 10, 0.15  # … or this many, after so many events that they are no single client's
 _IDLE = 0.5  # seconds that a poll may wait; only timers and stopping depend on it
 _SOON = 0.1  # the same while a timer or a loss is near
 _READING = 0.02  # and while a share member's queue is being read
@@ -144,9 +145,10 @@ class Owner(GroupRole[OwnedPartition]):
         self._watch(partitions)
         self._returns.start([owned.ownership.returns for owned in partitions])
         self.sessions = sum(owned.ownership.census.sessions for owned in partitions)
-        if sum(map(len, batch.records.values())) >= _BUSY:
+        if (events := sum(map(len, batch.records.values()))) >= _BUSY:
+            longest = _GATHER_MANY if events >= _MANY else _GATHER
             # Events have also accumulated while presence waited for its barrier.
-            pause = min(_PAUSE * (time.monotonic() - decided_at - gathered), _GATHER)
+            pause = min(_PAUSE * (time.monotonic() - decided_at - gathered), longest)
             time.sleep(max(pause - gathered, 0.0))
 
     def _repair(self, batch: GroupBatch[OwnedPartition]) -> None:
