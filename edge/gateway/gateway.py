@@ -11,6 +11,7 @@ from contracts.link.leases import LeaseExpired
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connection_events import ConnectionEvents
 from edge.gateway.connections.connection import Connection, Outbox
+from edge.gateway.connections.departures import Departures
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.connections.unsent import UnsentBudget
@@ -106,7 +107,7 @@ class Edge:
             Connection,
             handler,
             config.mqtt_limits,
-            Outbox(context.counters),
+            Outbox(context.counters, Departures(self.sessions.unwritten_ends)),
             config.max_unsent_bytes,
             tracing,
             budget,

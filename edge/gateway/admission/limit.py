@@ -23,8 +23,8 @@ HIGHEST = 1_000
 _QUEUEING = 0.4  # seconds that a connect may take beyond the base time; connected clients feel a part of it
 # Fewer connects than this make small batches, whose overhead is most of their time. Lowering the limit would not
 # shorten it, and only lower the rate. So they may take longer.
-_SMALL_LIMIT, _QUEUEING_IF_SMALL = 96, 1.0
-_LOOP_DELAY = 0.15  # seconds; the longest in a round
+_SMALL_LIMIT, _QUEUEING_IF_SMALL = 64, 1.0
+_LOOP_DELAY = 0.1  # seconds; the longest in a round
 _BASE_FACTOR = 1.5  # the base time varies, and a distant Kafka needs room to raise the limit quickly
 # More is taken for other nodes' load. Without this bound, nodes would keep outbidding each other.
 _LONGEST_BASE, _MOST_ROUND_TRIPS = 1.0, 20

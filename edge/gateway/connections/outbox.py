@@ -16,10 +16,11 @@ class _Flushable(Protocol):
 class Outbox:
     """Flushes each connection with output once per loop iteration."""
 
-    def __init__(self, counters: Counters | None = None) -> None:
+    def __init__(self, counters: Counters | None = None, departures: Departures | None = None) -> None:
         self.counters = counters or Counters()
         """Where the connections count their bytes."""
-        self.departures = Departures()
+        self.departures = departures or Departures()
+        """Where the connections' ends wait their turn."""
         self._loop = asyncio.get_running_loop()
         self._dirty: list[_Flushable] = []
 

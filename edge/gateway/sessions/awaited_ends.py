@@ -16,6 +16,11 @@ class AwaitedEnds:
         self._unwritten = 0
         self._all_written = asyncio.Event()
 
+    @property
+    def unwritten(self) -> int:
+        """How many are not in the owners' log yet."""
+        return self._unwritten
+
     def sending(self) -> Done:
         """The callback for such an event."""
         self._unwritten += 1

@@ -3,6 +3,7 @@
 from unittest.mock import Mock
 
 from edge.gateway.connections.connection import Outbox
+from edge.gateway.connections.departures import Departures
 from edge.mqtt.packets import PingReq, PingResp
 from tests.edge.gateway.connections.sockets import Socket
 from tests.live.peers import eventually
@@ -23,3 +24,15 @@ async def test_a_connected_client_is_answered_before_all_ends_are_handled():
     await eventually(lambda: handler.ended.call_count == 300, "all have ended")
     assert [call.args[0] for call in handler.ended.call_args_list] == [one.connection for one in lost]
     assert all(call.args[1].will_wanted for call in handler.ended.call_args_list)
+
+
+async def test_ends_wait_while_the_coordinator_is_behind():
+    unconfirmed, ended = Mock(return_value=1_000), []
+    departures = Departures(unconfirmed)
+    for _ in range(300):
+        departures.add(lambda: ended.append(None))
+    at_once = len(ended)
+    await eventually(lambda: unconfirmed.call_count >= 3, "some rounds have passed")
+    assert len(ended) == at_once < 300
+    unconfirmed.return_value = 0
+    await eventually(lambda: len(ended) == 300, "all have ended")
