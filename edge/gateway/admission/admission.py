@@ -24,6 +24,7 @@ LONGEST_WAIT = 30.0
 """Seconds after which a waiting client is closed, so that it tries again, possibly at another node."""
 _PER_ITERATION = 64  # connects and handshakes that start before connected clients run again
 _SLOW_HANDSHAKE = 0.5  # seconds; after that, the client or its network is the cause
+_MOST_EXTRA = 2  # times the limit: further handshakes that slow ones allow
 _TICK = 0.05  # seconds between checks of the time limits and the rate
 
 
@@ -84,10 +85,10 @@ class ConnectAdmission:
 
     def connect_received(self, connection: Connection, client_id: str, start: Callable[[], None]) -> None:
         """Call `start` now or later, or close the connection."""
-        is_overdue = connection in self._out_of_turn
+        is_out_of_turn = connection in self._out_of_turn
         connection.connect_sent_at = connection.connect_sent_at or time.monotonic()
         self.handshake_ended(connection)
-        self._connects.submit(connection, client_id, start, is_overdue=is_overdue)
+        self._connects.submit(connection, client_id, start, is_out_of_turn=is_out_of_turn)
         self._changed()
 
     def handshake_ended(self, connection: Connection) -> None:
@@ -151,9 +152,14 @@ class ConnectAdmission:
             self.turn_away(oldest)
 
     def _can_open(self, now: float) -> bool:
-        """Each slow handshake allows one more, so that neither distant nor stalling clients keep others out."""
-        allowed = self._connects.limit.value // 2 + len(self._slow_handshakes)
-        return len(self._handshakes) + self._connects.recent < allowed and not self._rate.wait(now)
+        """Handshakes fill the queue of CONNECTs to half the limit.
+
+        Each slow one allows one more, so that neither distant nor stalling clients keep others out. That has a bound,
+        because the handshakes may be slow for their number.
+        """
+        limit, queued = self._connects.limit.value, self._connects.in_turn
+        extra = min(len(self._slow_handshakes), _MOST_EXTRA * limit) if queued < limit // 2 else 0
+        return len(self._handshakes) + queued < limit // 2 + extra and not self._rate.wait(now)
 
     def _open_some(self, now: float) -> None:
         most = _PER_ITERATION

@@ -59,6 +59,7 @@ class ConnectQueue:
         """What starts each, oldest first."""
         self._startable: WaitingList[_Connect] = WaitingList()
         """Those that do not wait for another connect of their client."""
+        self._out_of_turn: set[_Connect] = set()
         self._places: OrderedDict[_Connect, float] = OrderedDict()
         """When each was taken, oldest first."""
         self._by_client: dict[str, deque[_Connect]] = {}
@@ -70,9 +71,9 @@ class ConnectQueue:
         return len(self._waiting)
 
     @property
-    def recent(self) -> int:
-        """Of these, the ones that are next."""
-        return self._startable.recent
+    def in_turn(self) -> int:
+        """Of these, the ones that only need a place, and whose socket had its turn."""
+        return len(self._startable) - len(self._out_of_turn)
 
     @property
     def in_progress(self) -> int:
@@ -85,7 +86,7 @@ class ConnectQueue:
         return next((connect.connection.connect_sent_at for connect in self._waiting), None)
 
     def submit(
-        self, connection: Connection, client_id: str, start: Callable[[], None], *, is_overdue: bool
+        self, connection: Connection, client_id: str, start: Callable[[], None], *, is_out_of_turn: bool
     ) -> None:
         """Call `start` now or later, or close the connection."""
         connect, now = _Connect(connection, client_id), time.monotonic()
@@ -95,7 +96,8 @@ class ConnectQueue:
         connects.append(connect)
         if len(connects) > 1:
             self._list_next(connects, now)
-        elif is_overdue:
+        elif is_out_of_turn:
+            self._out_of_turn.add(connect)
             self._startable.add_overdue(connect)
         else:
             self._startable.add(connect, now)
@@ -140,6 +142,7 @@ class ConnectQueue:
     def _start(self, connect: _Connect, now: float) -> None:
         start, connect.stage = self._waiting.pop(connect), _Stage.CONNECTING
         self._startable.serve(connect)
+        self._out_of_turn.discard(connect)
         self._rate.spend(now)
         self._places[connect] = now
         self.limit.began(len(self._places), now)
@@ -201,6 +204,7 @@ class ConnectQueue:
             self._answered(connect, now)
         self._waiting.pop(connect, None)
         self._startable.discard(connect)
+        self._out_of_turn.discard(connect)
         self._places.pop(connect, None)
         self._on_change()
 

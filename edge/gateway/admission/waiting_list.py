@@ -37,11 +37,6 @@ class WaitingList(Generic[Item]):
         """Oldest first."""
         return chain(self._overdue, self._recent)
 
-    @property
-    def recent(self) -> int:
-        """How many are not overdue."""
-        return len(self._recent)
-
     def add(self, item: Item, now: float) -> None:
         """Append an item. One that is overdue becomes recent again."""
         self._overdue.pop(item, None)

@@ -156,6 +156,24 @@ async def test_sockets_without_a_connect_keep_nobody_out(sent):
         assert node.state.in_progress == 1
 
 
+async def test_slow_handshakes_do_not_let_ever_more_begin(monkeypatch):
+    """Each costs CPU at both ends, so their number must follow what the node can go on to serve."""
+    monkeypatch.setattr(admission, "_SLOW_HANDSHAKE", 0.01)
+    async with open_node(connect_timeout=600) as node:
+        slow = [await node.send(hello(f"slow{number}")[:1]) for number in range(30)]
+        await eventually(lambda: node.counters.connections == 30, "their handshakes have begun")
+        for _ in range(30):
+            await node.send(b"\x10")
+        await eventually(lambda: node.counters.connections == 60, "and those of more")
+        for number, (_, writer) in enumerate(slow):
+            writer.write(hello(f"slow{number}")[1:])
+        await node.until_waiting(30 - PLACES)
+        await node.send(hello("next"))
+        await until_overdue(node)
+        await eventually(lambda: node.state.longest_wait_s > 2.5, "the CONNECTs are overdue too")
+        assert node.counters.connections == 60
+
+
 async def test_a_silent_socket_is_closed():
     async with open_node(connect_timeout=0.1) as node:
         reader, _ = await node.send(b"")
