@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass
 
 from bench.fleet import packets
-from bench.fleet.links import HOST, Link, Listeners, WebSocketLink
+from bench.fleet.links import HOST, Link, Listeners, TlsHandshake, TlsLink, WebSocketLink
 from bench.fleet.passwords import password_of
 
 _SOURCES = 250
@@ -56,6 +56,7 @@ class Client(ABC):
         # Not the listeners' own address, so that no client takes the port of a node that is restarting.
         self._source = (f"127.0.0.{2 + number % _SOURCES}", 0)
         self._loop = asyncio.get_running_loop()
+        self._handshake = None if listeners.tls is None else TlsHandshake(listeners.tls)
         self._link: Link | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._opening: asyncio.Task[None] | None = None
@@ -107,15 +108,20 @@ class Client(ABC):
     def _begin(self) -> None:
         self.attempt += 1
         self._attempts.begun += 1
-        kind = WebSocketLink if self._listeners.transport == "websocket" else Link
-        self._link = kind(self._connect_packet(), self._on_packet, self._on_lost)
+        arguments = self._connect_packet(), self._on_packet, self._on_lost
+        if (context := self._listeners.tls) is not None:
+            if self._handshake is None or self._handshake.is_answered:
+                self._handshake = TlsHandshake(context)
+            self._link = TlsLink(self._handshake, *arguments)
+        else:
+            self._link = (WebSocketLink if self._listeners.transport == "websocket" else Link)(*arguments)
         self._timer = self._loop.call_later(self._retries.patience, self._give_up)
         self._opening = self._loop.create_task(self._open(self._link))
 
     async def _open(self, link: Link) -> None:
-        port, tls = random.choice(self._listeners.ports), self._listeners.tls  # noqa: S311 - not a secret  # nosec B311
+        port = random.choice(self._listeners.ports)  # noqa: S311 - not a secret  # nosec B311
         try:
-            await self._loop.create_connection(lambda: link, HOST, port, ssl=tls, local_addr=self._source)
+            await self._loop.create_connection(lambda: link, HOST, port, local_addr=self._source)
         except OSError:
             link.connection_lost(None)
 

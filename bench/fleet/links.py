@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from typing import cast
@@ -12,6 +13,7 @@ from typing import cast
 from bench.fleet import packets, websocket
 from bench.fleet.options import Transport
 
+_RECORD_BYTES = 16_384
 HOST = "127.0.0.1"
 
 
@@ -84,6 +86,62 @@ class Link(asyncio.Protocol):
     def _write(self, data: bytes) -> None:
         if self._transport is not None and not self._transport.is_closing():
             self._transport.write(data)
+
+
+class TlsHandshake:
+    """A handshake whose ClientHello is ready.
+
+    Making one takes a millisecond, which a fleet's retries would not leave. So a client sends the same one again until
+    a broker answers it. The broker's work is the same.
+    """
+
+    def __init__(self, context: ssl.SSLContext) -> None:
+        self.received, self.unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.tls = context.wrap_bio(self.received, self.unsent, server_hostname=HOST)
+        with suppress(ssl.SSLWantReadError):
+            self.tls.do_handshake()
+        self.hello = self.unsent.read()
+        self.is_answered = False
+
+
+class TlsLink(Link):
+    """A link that completes a TLS handshake before its CONNECT."""
+
+    def __init__(
+        self,
+        handshake: TlsHandshake,
+        connect: bytes,
+        on_packet: Callable[[int, bytes], None],
+        on_lost: Callable[[], None],
+    ) -> None:
+        super().__init__(connect, on_packet, on_lost)
+        self._handshake = handshake
+        self._is_established = False
+
+    def data_received(self, data: bytes) -> None:
+        """Continue the handshake, then decrypt."""
+        handshake = self._handshake
+        handshake.is_answered = True
+        handshake.received.write(data)
+        try:
+            if not self._is_established:
+                handshake.tls.do_handshake()
+                self._is_established = True
+                self.send(self._connect)
+            while plain := handshake.tls.read(_RECORD_BYTES):
+                super().data_received(plain)
+        except ssl.SSLWantReadError:
+            pass
+        except ssl.SSLError:
+            self.connection_lost(None)
+
+    def send(self, data: bytes) -> None:
+        """Encrypt and send MQTT packets."""
+        self._handshake.tls.write(data)
+        self._write(self._handshake.unsent.read())
+
+    def _begin(self) -> None:
+        self._write(self._handshake.hello)
 
 
 class WebSocketLink(Link):
