@@ -113,7 +113,13 @@ class Edge:
             budget,
         )
         self.listeners = Listeners(
-            config, connect, counters, admission, config.max_packet_size, config.address_rates
+            config,
+            connect,
+            counters,
+            admission,
+            config.max_packet_size,
+            config.address_rates,
+            config.connect_timeout,
         )
         drain = self.sessions.drain
         link_indicators |= admission_indicators(counters, admission.state)

@@ -35,8 +35,9 @@ class Listeners:
         admission: ConnectAdmission,
         max_packet_size: int,
         rates: AddressRates | None = None,
+        connect_timeout: float = 10.0,
     ) -> None:
-        self._config = config
+        self._config, self._connect_timeout = config, connect_timeout
         self._connection = connection
         self._counters = counters
         self._admission = admission
@@ -142,9 +143,7 @@ class Listeners:
         is_proxied = config.is_proxied(own_proxied)
         return Guards(
             handshake_timeout=config.handshake_timeout,
-            silence_timeout=config.handshake_timeout
-            if certificates or is_proxied
-            else config.connect_timeout,
+            silence_timeout=config.handshake_timeout if certificates or is_proxied else self._connect_timeout,
             is_plain=is_plain,
             certificates=certificates,
             is_proxied=is_proxied,

@@ -148,6 +148,7 @@ async def open_listeners(**settings: Any) -> AsyncIterator[tuple[FakeGateway, Li
         admission,
         config.max_packet_size,
         config.address_rates,
+        config.connect_timeout,
     )
     await listeners.open()
     try:
