@@ -15,9 +15,11 @@ from edge.gateway.listeners.expiry import ExpiryCollector
 from edge.gateway.listeners.guarded_port import GuardedPort, Shell
 from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
 from edge.gateway.listeners.websocket import WebSocket
+from edge.mqtt.limits import ServerLimits
 from telemetry.counters import Counters
 
 _BACKLOG = 4096  # pending connections; a failed node's clients all arrive at once
+_DEFAULT_LIMITS = ServerLimits()
 
 
 class Listeners:
@@ -35,7 +37,7 @@ class Listeners:
         admission: ConnectAdmission,
         max_packet_size: int,
         rates: AddressRates | None = None,
-        connect_timeout: float = 10.0,
+        connect_timeout: float = _DEFAULT_LIMITS.connect_timeout,
     ) -> None:
         self._config, self._connect_timeout = config, connect_timeout
         self._connection = connection
