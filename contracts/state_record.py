@@ -229,6 +229,8 @@ class RouterState:
     takeovers: int = 0
     paused_downlinks: tuple[str, ...] | None = None
     """Those that are unavailable or about to be removed; None from a release that ignores removals."""
+    dropped: Mapping[str, int] = field(default_factory=dict)
+    """Messages that it has dropped since it started, by the `reason` of its metric."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,6 +249,8 @@ class SinkState:
     failing: tuple[FailingCheck, ...] = ()
     store_id: str | None = None
     """The id of the session sink's store, once it is known."""
+    dropped: Mapping[str, int] = field(default_factory=dict)
+    """Queued messages that the session sink has dropped since it started, by reason."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -167,8 +167,11 @@ class Store(Protocol):
         """Count what `backlog` would return and has not expired, without fetching it."""
         ...
 
-    def drop_expired(self) -> int:
-        """Delete messages past their TTL, including those of idle clients, and return their count."""
+    def drop_expired(self, now: float | None = None) -> int:
+        """Delete messages past their TTL, including those of idle clients, and return their count.
+
+        `now` is in epoch seconds, and replaces the store's clock.
+        """
         ...
 
     def counts(self) -> StoreCounts:

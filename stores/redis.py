@@ -185,9 +185,9 @@ class RedisStore(Store):
         self._issued(commands)
         return WaitingCounts(messages, received, None if next_offset == _NONE.encode() else int(next_offset))
 
-    def drop_expired(self) -> int:
+    def drop_expired(self, now: float | None = None) -> int:
         """See `Store`. One round trip for each client."""
-        before, gone = int(self._since_ms()), 0
+        before, gone = int(self._since_ms(now)), 0
         with self._translating_errors():
             for key in self._scan("messages"):
                 dropped, commands = self._client.eval(_DROP_EXPIRED, 2, key, _expiries_key(key), before)
@@ -264,9 +264,9 @@ class RedisStore(Store):
                 calls = [json.dumps([name, *arguments]) for name, _, *arguments in commands]
                 return self._client.eval(_READ, len(keys), *keys, *calls)
 
-    def _since_ms(self) -> float:
+    def _since_ms(self, now: float | None = None) -> float:
         """Messages that were stored before this are past their TTL."""
-        return (self._clock() - self._limits.ttl_seconds) * 1000
+        return ((self._clock() if now is None else now) - self._limits.ttl_seconds) * 1000
 
     def _key(self, partition: int, *names: str) -> str:
         return ":".join((self._prefix, f"{{p{partition}}}", *names))

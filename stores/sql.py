@@ -172,8 +172,8 @@ class SqlStore(Store):
             )
 
     @override
-    def drop_expired(self) -> int:
-        before = int(self._since_ms())
+    def drop_expired(self, now: float | None = None) -> int:
+        before = int(self._since_ms(now))
         with self._translating_errors(), sql_engine.begin_slow(self._writer) as connection:
             return connection.execute(delete(MESSAGES).where(MESSAGES.c.stored_at_ms < before)).rowcount
 
@@ -196,9 +196,9 @@ class SqlStore(Store):
     def close(self) -> None:
         self._engine.dispose()
 
-    def _since_ms(self) -> float:
+    def _since_ms(self, now: float | None = None) -> float:
         """Messages that were stored before this are past their TTL."""
-        return (self._clock() - self._limits.ttl_seconds) * 1000
+        return ((self._clock() if now is None else now) - self._limits.ttl_seconds) * 1000
 
     def _write_changes(
         self, connection: Connection, partition: int, clients: Mapping[str, ClientChanges]
