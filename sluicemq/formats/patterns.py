@@ -43,14 +43,14 @@ class TopicPattern:
 
 @dataclass(frozen=True)
 class Template:
-    """Text with `{name}` placeholders. `{{` and `}}` are literal braces."""
+    """Text with `{name}` placeholders. `{{` and `}}` are literal braces, and `$${name}` has a literal `$`."""
 
     parts: tuple[tuple[str, str | None], ...]
     """Each is a literal text and the name that follows it, if any."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Parse a template; raises `ValueError`, which does not quote it."""
+        """Parse a template; raises `ValueError`, which quotes at most a placeholder's name."""
         problem = ValueError("write a placeholder as {name}, and a literal brace twice")
         try:
             parts = list(Formatter().parse(text))
@@ -58,7 +58,7 @@ class Template:
             raise problem from None
         if any(name == "" or format or conversion for _, name, format, conversion in parts):
             raise problem
-        return cls(tuple((literal, name) for literal, name, _, _ in parts))
+        return cls(tuple((_text_before(name, literal), name) for literal, name, _, _ in parts))
 
     @property
     def names(self) -> set[str]:
@@ -68,3 +68,12 @@ class Template:
     def render(self, value_of: Callable[[str], str]) -> str:
         """Replace the placeholders. Their values are not searched for further ones."""
         return "".join(literal + (value_of(name) if name else "") for literal, name in self.parts)
+
+
+def _text_before(name: str | None, literal: str) -> str:
+    """Rejects `${name}`, which is how access rules and shells write a placeholder."""
+    if name is None or not literal.endswith("$"):
+        return literal
+    if not literal.endswith("$$"):
+        raise ValueError(f"write {{{name}}} instead of ${{{name}}}, or $${{{name}}} for a $ before the value")
+    return literal[:-1]

@@ -4,6 +4,7 @@ import pytest
 
 from configuration.errors import ConfigurationError
 from configuration.integrations.file import read_integrations
+from configuration.integrations.kafka import ToKafka
 from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
 
 
@@ -33,7 +34,9 @@ def read(tmp_path):
         (outbound(more='servers = "me:hunter2@localhost:1"'), "to_kafka.out.servers: write HOST:PORT"),
         (inbound("d/{site}"), "{site} is unknown"),
         (inbound("d/+/{key}"), "wildcard"),
-        (inbound("${key}/x"), "reserved"),
+        (inbound("$${key}/x"), "reserved"),
+        (inbound("devices/${key}/commands"), "write {key}"),
+        (outbound(more='key = "${site}"'), "write {site}"),
         (outbound() + inbound("d", name="out"), "two integrations"),
         (outbound() + inbound("site/{key}"), "would loop"),
         (outbound() + inbound("s{key}/a/b"), "would loop"),
@@ -77,3 +80,11 @@ def test_another_cluster_never_gets_the_brokers_login(read, tmp_path, monkeypatc
     assert connection("") == own
     assert connection('servers = ["localhost:1", "[::1]:2"]') == KafkaConnection("[::1]:2,localhost:1")
     assert connection('kafka_config = "c.properties"').bootstrap == "localhost:3"
+
+
+@pytest.mark.parametrize(
+    ("key", "rendered"),
+    [("$aws/{site}", "$aws/7"), ("a$${site}$$", "a$7$$"), ("$$${site}", "$$7"), ("${{site}}", "${site}")],
+)
+def test_a_dollar_sign_is_doubled_only_before_a_placeholder(key, rendered):
+    assert ToKafka(topic="t", filter="+site", key=key).key.render(lambda _: "7") == rendered

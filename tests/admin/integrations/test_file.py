@@ -38,6 +38,8 @@ WEBHOOK = '[webhook.w]\nfilters = ["a/+site"]\nurl = "http://localhost/hidden"\n
         (WEBHOOK.replace("localhost", "localhost{site}"), "only in its path and query"),
         (WEBHOOK.replace("hidden", "hidden/{sight}"), "{sight} is unknown"),
         (WEBHOOK.replace("hidden", "hidden/{site"), "write a placeholder as"),
+        (WEBHOOK.replace("hidden", "hidden/${site}"), "write {site}"),
+        (WEBHOOK + 'headers = { A = "hidden ${topic}" }', "write {topic}"),
         (WEBHOOK + 'batch_size = 2\nheaders = { A = "{site}" }', "differs between the messages"),
         (WEBHOOK + 'headers = { A = "hidden\\nB: 1" }', "one line of ASCII"),
         (WEBHOOK + 'headers = { A = { value = "hidden" } }', "headers.A: keep the secret out"),
