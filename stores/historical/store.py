@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
@@ -15,6 +16,9 @@ from stores.historical.tables import POSITIONS, VALUES
 from stores.log_positions import LogDatabase
 
 _MIGRATION_LOCK = 0x51_57  # PostgreSQL advisory lock key; arbitrary, but the same in every process
+_LATE_MS = 3_600_000  # far longer than a report waits for Kafka
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +43,7 @@ class StatisticsStore:
         self.positions = self._database.positions
         self.misconfiguration = self._database.misconfiguration
         self.close = self._database.close
+        self._previous: HistoricalRecord | None = None
 
     def write(
         self, partition: int, begins: int | None, next_offset: int, records: Sequence[HistoricalRecord]
@@ -53,6 +58,8 @@ class StatisticsStore:
         self._database.advance(
             partition, begins, next_offset, lambda connection: _insert(connection, records)
         )
+        for record in records:
+            self._check_date(record)
 
     def nodes(self) -> list[str]:
         """The nodes that have stored values."""
@@ -99,6 +106,19 @@ class StatisticsStore:
         """Delete values older than `before_ms` and return their count."""
         with self._database.writing() as connection:
             return connection.execute(delete(VALUES).where(VALUES.c.at_ms < before_ms)).rowcount
+
+    expire = drop_older  # rows have no order but their dates
+
+    def _check_date(self, record: HistoricalRecord) -> None:
+        previous, self._previous = self._previous, record
+        if previous and record.at_ms < previous.at_ms - _LATE_MS:
+            _log.warning(
+                "The report of %s is dated %d s before the previous one, of %s. Statistics are charted and deleted by"
+                " these dates: synchronize the gateways' clocks",
+                record.node,
+                (previous.at_ms - record.at_ms) // 1_000,
+                previous.node,
+            )
 
 
 def _insert(connection: Connection, records: Sequence[HistoricalRecord]) -> None:

@@ -181,6 +181,25 @@ class MessageStore:
         with self._database.writing() as connection:
             return connection.execute(delete(MESSAGES).where(MESSAGES.c.at_ms < before_ms)).rowcount
 
+    def expire(self, before_ms: int) -> int:
+        """Like `drop_older`, but keep what arrived after the oldest remaining message of its Kafka partition.
+
+        A clock that was behind may have dated it.
+        """
+        columns, dropped = MESSAGES.c, 0
+        is_old = columns.at_ms < before_ms
+        with self._database.writing() as connection:
+            for partition in connection.scalars(
+                select(columns.kafka_partition).where(is_old).distinct()
+            ).all():
+                is_here = columns.kafka_partition == partition
+                kept = select(columns.kafka_offset).where(is_here, ~is_old).order_by(columns.at_ms)
+                expired = delete(MESSAGES).where(is_here, is_old)
+                if (first_kept := connection.scalar(kept.limit(1))) is not None:
+                    expired = expired.where(columns.kafka_offset < first_kept)
+                dropped += connection.execute(expired).rowcount
+        return dropped
+
 
 def _insert(connection: Connection, partition: int, messages: Sequence[ArrivedMessage]) -> None:
     if not messages:

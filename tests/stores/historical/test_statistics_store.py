@@ -55,3 +55,10 @@ def test_records_are_stored_once_per_node(store: StatisticsStore) -> None:
     assert store.points("publishes", 0, 3_000, 3_000) == [Point("gw1", 0, 1, 0), Point("gw2", 0, 9, 1)]
     assert store.drop_older(2_000) == 4
     assert store.nodes() == ["gw2"]
+
+
+def test_a_gateway_whose_clock_is_behind_is_named(store: StatisticsStore, caplog) -> None:
+    store.write(3, None, 2, [record(10**10, 1), record(10**10 - 60_000, 1, "gw2")])
+    assert not caplog.text
+    store.write(3, 2, 3, [record(1_000, 1, "gw3")])
+    assert "The report of gw3" in caplog.text

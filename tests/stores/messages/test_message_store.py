@@ -107,6 +107,15 @@ def test_leading_wildcards_do_not_match_dollar_topics(store: MessageStore) -> No
         store.find(MessageRange("a/#/b"))
 
 
+def test_a_backdated_message_is_kept_as_long_as_those_before_it(store: MessageStore) -> None:
+    stamps = [100, 1 << 50, 150, 200, 1, 300]  # one gateway is ahead, and one behind
+    store.write(0, None, 6, [message(offset, at_ms=at_ms) for offset, at_ms in enumerate(stamps)])
+    store.write(1, None, 10, [message(9, "other", at_ms=100)])
+    assert store.expire(200) == 3
+    assert [each.at_ms for each in store.find(MessageRange("a/b"))] == [1 << 50, 200, 1, 300]
+    assert store.expire(300) == 2
+
+
 def test_offsets_continue_after_old_messages_are_deleted(store: MessageStore) -> None:
     store.write(0, None, 10, [message(offset) for offset in range(10)])
     assert store.drop_older(10) == 10
