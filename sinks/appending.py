@@ -39,8 +39,8 @@ class RowStore(Protocol):
         """A server setting that can reject rows, with its remedy; None if there is none."""
         ...
 
-    def drop_older(self, before_ms: int) -> int:
-        """Delete rows older than `before_ms` and return their count."""
+    def expire(self, before_ms: int) -> int:
+        """Delete rows older than `before_ms`, except those known to have arrived later, and return their count."""
         ...
 
     def close(self) -> None:

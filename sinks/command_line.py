@@ -34,15 +34,17 @@ def sink_parser(program: str, description: str, interval_ms: int | None = None) 
     return parser
 
 
+def add_topic_filter(parser: argparse.ArgumentParser, help: str, prefix: str = "") -> None:
+    """Add the repeatable `--topic-filter`, with a prefix to its name."""
+    parser.add_argument(
+        f"--{prefix}topic-filter", action="append", type=_topic_filter, metavar="FILTER", help=help
+    )
+
+
 def add_archive_limits(parser: argparse.ArgumentParser, prefix: str = "") -> None:
     """Add the archive's `--topic-filter` and `--keep-days`, with a prefix to their names."""
-    parser.add_argument(
-        f"--{prefix}topic-filter",
-        action="append",
-        type=_topic_filter,
-        metavar="FILTER",
-        help="archive only messages that match an MQTT filter; repeatable; default: all, including $SYS",
-    )
+    help = "archive only messages that match an MQTT filter; repeatable; default: all, including $SYS"
+    add_topic_filter(parser, help, prefix)
     parser.add_argument(
         f"--{prefix}keep-days",
         type=_days,

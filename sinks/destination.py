@@ -53,8 +53,10 @@ class Destination(Protocol):
         """
         ...
 
-    def tidy(self) -> None:
-        """Delete expired data or compact files; called periodically.
+    def tidy(self, now: float) -> None:
+        """Delete expired data or compact files, and log what was deleted; called periodically.
+
+        Ages count back from `now`, in epoch seconds, and never from the clock (`sinks.log_time`).
 
         Raises:
             StoreUnavailableError: The store is unavailable.

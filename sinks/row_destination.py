@@ -22,7 +22,7 @@ from kafkaio import Kafka
 from kafkaio.arguments import parsed_kafka
 from sinks.appending import AppendTask, RowFormat, append_partitions
 from sinks.batches import BatchWriter, Work, run_in_driver, run_on_workers
-from sinks.command_line import check_positive, named_topics, sink_parser
+from sinks.command_line import add_topic_filter, check_positive, named_topics, sink_parser
 from sinks.destination import Destination, Writer
 from sinks.log import OFFSETS_PER_BATCH, stream_log
 from sinks.progress import Progress
@@ -111,10 +111,12 @@ class RowDestination(Destination):
     def problem(self) -> str | None:
         return self._store.misconfiguration()
 
-    def tidy(self) -> None:
+    def tidy(self, now: float) -> None:
         """Delete rows past their retention."""
-        dropped = self._store.drop_older(int((time.time() - self._keep_days * _DAY_SECONDS) * 1_000))
-        _log.info("Deleted %d rows older than %d days", dropped, self._keep_days)
+        before_at = max(0, now - self._keep_days * _DAY_SECONDS)
+        if dropped := self._store.expire(int(before_at * 1_000)):
+            before = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(before_at))
+            _log.info("Deleted %d rows from before %s (--keep-days %d)", dropped, before, self._keep_days)
 
     @override
     def close(self) -> None:
@@ -139,10 +141,13 @@ class RowJob:
     topic: Callable[[KafkaTopics], str]
     format: Callable[[str], RowFormat]
     """Given the database URL."""
-    columns: Callable[[DataFrame], DataFrame]
+    columns: Callable[..., DataFrame]
+    """As in `RowSink`. With `filter_help`, it also takes `filters`."""
     interval_ms: int
     keep_days: int
     is_small: bool = False
+    filter_help: str | None = None
+    """The help of `--topic-filter`; None omits that option."""
 
     def parse_arguments(self, arguments: Sequence[str] | None = None) -> RowSink:
         """Parse the command line."""
@@ -160,17 +165,22 @@ class RowJob:
             metavar="N",
             help="days after which rows are deleted",
         )
+        if self.filter_help:
+            add_topic_filter(parser, self.filter_help)
         given = parse_configured(parser, arguments, self.table, {"database": self.variable})
         if not given.database:
             parser.error(f"no database configured: pass --database or set {self.variable}")
         check_positive(parser, given, "interval_ms", "keep_days")
         kafka, topics = parsed_kafka(parser, given), named_topics(parser, given)
+        columns = self.columns
+        if self.filter_help:
+            columns = functools.partial(columns, filters=tuple(given.topic_filter or ()))
         return RowSink(
             self.name,
             kafka,
             self.topic(topics),
             self.format(given.database),
-            self.columns,
+            columns,
             given.keep_days,
             given.trigger,
             given.interval_ms,

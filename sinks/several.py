@@ -14,7 +14,7 @@ from configuration.arguments import parse_configured
 from kafkaio.arguments import parsed_kafka
 from sinks import job as persisted
 from sinks.archive import job as archive
-from sinks.command_line import AVAILABLE_NOW, add_archive_limits, named_topics, sink_parser
+from sinks.command_line import AVAILABLE_NOW, add_archive_limits, add_topic_filter, named_topics, sink_parser
 from sinks.historical import job as historical
 from sinks.messages import job as messages
 from sinks.running import RETRY_SECONDS, Sink, run_sinks
@@ -47,6 +47,7 @@ def parse_arguments(
         help="Parquet files, or a Delta Lake table (requires the Delta jars)",
     )  # fmt: skip
     add_archive_limits(parser, "archive-")
+    add_topic_filter(parser, messages.FILTER_HELP, "message-store-")
     given = parse_configured(parser, arguments, "sinks")
     named_topics(parser, given)
     telemetry = parsed_telemetry(parser, given)
@@ -64,7 +65,8 @@ def parse_arguments(
             limits.append(f"--keep-days={given.archive_keep_days}")
         sinks.append(archive.archive_sink(archive.parse_arguments([*shared, *location, *limits])))
     if given.message_store:
-        sinks.append(messages.parse_arguments([*shared, "--database", given.message_store]).sink())
+        filters = [f"--topic-filter={one}" for one in given.message_store_topic_filter or ()]
+        sinks.append(messages.parse_arguments([*shared, "--database", given.message_store, *filters]).sink())
     if given.statistics_store:
         sinks.append(historical.parse_arguments([*shared, "--database", given.statistics_store]).sink())
     if not sinks:

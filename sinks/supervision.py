@@ -2,6 +2,7 @@
 
 store unavailable       → wait, here or within the batch (batches.py)
 position moved back     → restart immediately from the stored position
+again without progress  → report a failure, wait and restart
 Kafka unavailable       → wait
 not the cluster's store → fail
 store ahead of Kafka    → fail: an operator must decide which one is correct
@@ -35,6 +36,7 @@ from sinks.errors import (
     SinkStoppedError,
 )
 from sinks.log import check_ends, log_ends
+from sinks.log_time import confirmed_time
 from sinks.progress import Progress
 from sinks.retries import retry_until_available
 from sluicemq.kafka.timeouts import Backoff
@@ -86,6 +88,8 @@ class Supervisor:
     """Checks that the destination is the cluster's, before each query and periodically. Returns its id, if any."""
     store_id: str | None = None
     """The last result of `verify`."""
+    tidies_at_start: bool = False
+    """Whether to tidy before each query, for a run that may end before `tidy_seconds` have passed."""
     _positions: Mapping[int, int | None] = field(default_factory=dict)
     _moved_at: float = 0.0
     _tidied_at: float = field(default_factory=time.monotonic)
@@ -127,6 +131,7 @@ class Supervisor:
 
     def _run_queries(self, destination: Destination) -> None:
         outage = Backoff(BACK_OFF_SECONDS)
+        records_when_lost = None
         while not self._stopping.is_set():
             began_at = time.monotonic()
             try:
@@ -136,6 +141,10 @@ class Supervisor:
                 return
             except PositionLostError as error:
                 _log.warning("%s; resuming from the stored offset", error)
+                if records_when_lost == self.progress.total.records:
+                    self.progress.fail(f"it keeps restarting without progress: {error}")
+                    self._stopping.wait(outage.pause())
+                records_when_lost = self.progress.total.records
             except LogUnavailableError as error:
                 _log.error("Waiting for Kafka: %s", error)
                 self.progress.fail(str(error))
@@ -159,6 +168,8 @@ class Supervisor:
         self.store_id = retry_until_available(self.verify, self._stopping, self.progress.fail)
         if problem := retry_until_available(destination.problem, self._stopping):
             _log.error("%s", problem)
+        if self.tidies_at_start:
+            self._tidy(destination)
         writer = destination.writer(positions, self.progress, self._stopping)
         with tempfile.TemporaryDirectory(
             prefix="checkpoint-", dir=self.scratch, ignore_cleanup_errors=True
@@ -198,8 +209,15 @@ class Supervisor:
                     self._check_stall(positions)
                     self.store_id = self.verify()
                 if time.monotonic() >= self._tidied_at + self.tidy_seconds:
-                    self._tidied_at = time.monotonic()
-                    destination.tidy()
+                    self._tidy(destination)
+
+    def _tidy(self, destination: Destination) -> None:
+        self._tidied_at = time.monotonic()
+        try:
+            now = confirmed_time(self.kafka, self.topic, self._stopping.is_set)
+        except KafkaException as error:
+            raise LogUnavailableError(f"cannot read {self.topic}: {error.args[0].str()}") from None
+        destination.tidy(now)
 
     def _check_stall(self, positions: Mapping[int, int | None]) -> None:
         now, since = self.progress.clock(), self.progress.writing_since

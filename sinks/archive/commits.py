@@ -11,13 +11,14 @@ after a crash. Files are immutable, and only one writer can take a commit number
 from __future__ import annotations
 
 import json
+import logging
 import time
 import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from sinks.archive.folder import AlreadyExistsError, Folder
+from sinks.archive.folder import AlreadyExistsError, Folder, FoundFile
 from sluicemq.formats.archive import PARQUET_DETAILS, PARQUET_LOG
 
 STAGING = "_staging"
@@ -25,6 +26,8 @@ STAGING = "_staging"
 _VERSION = "v1"
 KEPT_COMMITS = 10
 """A commit must survive between a reader's listing and its read. Spark needs the last two."""
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +72,8 @@ class Commits:
         """`clock` returns epoch seconds."""
         self._folder = folder
         self._clock = clock
+        self._logged: set[str] = set()  # deleted files stay listed until a commit forgets them
+        self._newest_ms, self._newest_seen_at = 0, time.monotonic()
 
     def latest(self) -> Snapshot:
         """The newest commit; an empty archive where there is none."""
@@ -123,36 +128,52 @@ class Commits:
             self._folder.delete(file.path)
         self._folder.delete(intent.path.replace(".json", ".intent"))
 
-    def clean(self, grace_seconds: float) -> set[str]:
+    def clean(self, grace_seconds: float, now: float | None = None) -> set[str]:
         """Delete old commits, superseded files and orphans.
 
         Args:
             grace_seconds: How long to keep superseded files for readers, and uncommitted files for their writer.
+            now: Epoch seconds; replaces the clock.
 
         Returns:
             The superseded files that were deleted.
         """
         snapshot = self.latest()
-        before_ms = int((self._clock() - grace_seconds) * 1_000)
+        before_ms = int(((self._clock() if now is None else now) - grace_seconds) * 1_000)
         current = {file.path for file in snapshot.files}
         deleted = {path for path, at_ms in snapshot.left_out.items() if at_ms <= before_ms} - current
         for path in deleted:
             self._folder.delete(path)
+        if fresh := deleted - self._logged:
+            _log.info("Deleted %d replaced or expired files", len(fresh))
+        self._logged = deleted
         for hour in {path.rpartition("/")[0] for path in deleted} - {file.hour for file in snapshot.files}:
             self._folder.delete_if_empty(hour)
             self._folder.delete_if_empty(hour.partition("/")[0])
         for number in self._numbers()[:-KEPT_COMMITS]:
             self._folder.delete(_commit_path(number))
         kept = set(self._numbers())
-        for found in [*self._folder.list(PARQUET_DETAILS), *self._folder.list(STAGING)]:
+        listed = [*self._folder.list(PARQUET_DETAILS), *self._folder.list(STAGING)]
+        # If the file system's clock is behind, the files of a running batch look abandoned by any other.
+        before_ms = min(before_ms, self._file_system_ms(listed) - int(grace_seconds * 1_000))
+        for found in listed:
             if found.modified_ms > before_ms or _number_of(found.path) in kept:
                 continue
             if found.path.endswith(".intent"):
                 announced = json.loads(self._folder.read(found.path) or "{}").get("added", [])
                 for path in set(announced) - current - set(snapshot.left_out):
+                    _log.info("Deleting %s, which is not in the archive's commit", path)
                     self._folder.delete(path)
+            elif found.path.endswith(".parquet"):
+                _log.info("Deleting %s, which was never committed", found.path)
             self._folder.delete(found.path)
         return deleted
+
+    def _file_system_ms(self, listed: Sequence[FoundFile]) -> int:
+        """A time that the file system's clock has reached: that of the newest file, plus how long it has been known."""
+        if (newest_ms := max((found.modified_ms for found in listed), default=0)) != self._newest_ms:
+            self._newest_ms, self._newest_seen_at = newest_ms, time.monotonic()
+        return newest_ms + int((time.monotonic() - self._newest_seen_at) * 1_000)
 
     def _numbers(self) -> list[int]:
         names = (found.path.rpartition("/")[2].partition(".") for found in self._folder.list(PARQUET_LOG))

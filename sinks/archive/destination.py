@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import logging
 import threading
-import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -40,12 +39,18 @@ class Archive(Protocol):
         """
         ...
 
-    def expire(self, before_at: float) -> None:
-        """Atomically remove the hours that have ended by this time, in epoch seconds. The positions stay."""
+    def expire(self, before_at: float) -> list[str]:
+        """Atomically remove the hours that ended and were last written by this time, in epoch seconds.
+
+        The second condition keeps what a clock that was behind has dated. The positions stay.
+
+        Returns:
+            The directories of those hours, in order.
+        """
         ...
 
-    def compact(self) -> int:
-        """Merge small files and delete obsolete ones; returns the number merged."""
+    def compact(self, now: float) -> int:
+        """Merge small files, and delete those that are obsolete at `now`; returns the number merged."""
         ...
 
 
@@ -77,15 +82,16 @@ class ArchiveDestination(Destination):
     def problem(self) -> None:
         """See the protocol; an archive has no server to misconfigure."""
 
-    def tidy(self) -> None:
+    def tidy(self, now: float) -> None:
         """Remove expired hours, and compact completed ones."""
         if self._keep_days is not None:
             try:
-                self._archive.expire(max(0, int(time.time()) - self._keep_days * _DAY_SECONDS))
+                for hour in self._archive.expire(max(0, now - self._keep_days * _DAY_SECONDS)):
+                    _log.info("Removed %s from the archive (--keep-days %d)", hour, self._keep_days)
             except Exception as error:  # the next call tries again
                 _log.warning("Cannot remove the archive's expired hours: %s", last_cause(str(error)))
         try:
-            compacted = self._archive.compact()
+            compacted = self._archive.compact(now)
         except Exception as error:  # a failed compaction must not stop archiving
             _log.warning("Cannot compact the archive: %s", last_cause(str(error)))
         else:
@@ -127,16 +133,17 @@ class ArchiveWriter:
             ends = batch_ends(self.checkpoint, batch_id, self.topic)
             if any(end < begins.get(partition, 0) for partition, end in ends.items()):
                 raise PositionLostError(f"the offsets of {self.topic} have gone back to {ends}")
-            self.archive.append(archived_records(batch, self.filters), begins, {**begins, **ends})
+            records = sum(end - begins.get(partition, 0) for partition, end in ends.items())
+            if records or not begins:  # the first commit creates the archive, even without records
+                self.archive.append(archived_records(batch, self.filters), begins, {**begins, **ends})
+                self.known.update(ends)
         except SinkError as error:
             self.failure = error
             raise
         except Exception as error:
             self.failure = BatchFailedError(last_cause(str(error)))
             raise self.failure from None
-        records = sum(end - begins.get(partition, 0) for partition, end in ends.items())
         self.progress.add(Counters(records=records))
-        self.known.update(ends)
         self.progress.failure = None
 
 

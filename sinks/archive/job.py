@@ -128,11 +128,7 @@ def open_archive(spark: SparkSession, settings: Settings) -> Archive:
 
 def _open_destination(spark: SparkSession, settings: Settings) -> ArchiveDestination:
     archive = open_archive(spark, settings)
-    destination = ArchiveDestination(archive, settings.topics.publishes, settings.filters, settings.keep_days)
-    # Such a run may end before the supervisor first tidies.
-    if settings.trigger == AVAILABLE_NOW and settings.keep_days and archive.positions():
-        destination.tidy()
-    return destination
+    return ArchiveDestination(archive, settings.topics.publishes, settings.filters, settings.keep_days)
 
 
 def supervised(spark: SparkSession, settings: Settings, started: Callable[[], None]) -> Supervisor:
@@ -145,6 +141,7 @@ def supervised(spark: SparkSession, settings: Settings, started: Callable[[], No
         open=lambda: _open_destination(spark, settings),
         scratch=spark.conf.get("spark.local.dir", None),
         tidy_seconds=settings.tidy_seconds,
+        tidies_at_start=settings.trigger == AVAILABLE_NOW and settings.keep_days is not None,
     )
 
 

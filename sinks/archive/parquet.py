@@ -59,12 +59,12 @@ class ParquetArchive(Archive):
                     raise
 
     @override
-    def expire(self, before_at: float) -> None:
-        expire_hours(self._commits, before_at, self._deleted)
+    def expire(self, before_at: float) -> list[str]:
+        return expire_hours(self._commits, before_at, self._deleted)
 
-    def compact(self) -> int:
+    def compact(self, now: float) -> int:
         """Compact completed hours and delete obsolete files."""
         try:
             return compact_hours(self._spark, self._folder, self._commits, self._compaction, self._deleted)
         finally:  # the compaction may have failed for lack of space
-            self._deleted = self._commits.clean(self._compaction.grace_seconds)
+            self._deleted = self._commits.clean(self._compaction.grace_seconds, now)

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import operator
 from collections.abc import Sequence
-from functools import reduce
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
-from sluicemq.columns.filters import NamedFilter
+from sinks.topic_filters import matches_any
 from sluicemq.columns.messages import decoded_headers
 from sluicemq.columns.validity import is_utf8
 from sluicemq.formats.archive import PLAIN_COLUMNS, RAW_COLUMNS
@@ -25,8 +23,7 @@ def archived_records(records: DataFrame, filters: Sequence[str] = ()) -> DataFra
     """
     is_message = ~F.col("key").eqNullSafe(F.lit(PROBE_KEY.encode()))
     if filters:
-        topic = F.col("key").cast("string")
-        is_message &= reduce(operator.or_, (NamedFilter.parse(one).matches(topic) for one in filters))
+        is_message &= matches_any(F.col("key"), filters)
     # Use arithmetic, since date functions depend on the session time zone.
     seconds = F.unix_seconds("timestamp")
     hour = F.pmod(F.floor(seconds / _HOUR_SECONDS), F.lit(24))

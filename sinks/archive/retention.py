@@ -14,15 +14,17 @@ from sinks.archive.commits import Commits
 from sinks.archive.folder import AlreadyExistsError
 
 
-def expire_hours(commits: Commits, before_at: float, deleted: Collection[str] = ()) -> None:
-    """Remove the hours that have ended by `before_at`, in epoch seconds. `deleted` is as for `compact_hours`."""
+def expire_hours(commits: Commits, before_at: float, deleted: Collection[str] = ()) -> list[str]:
+    """Implements `sinks.archive.destination.Archive.expire`. `deleted` is as for `compact_hours`."""
     first_kept = time.strftime("date=%Y-%m-%d/hour=%H", time.gmtime(before_at))
     while True:
         base = commits.latest()
         # A year after 9999 begins with a sign, which sorts before the digits.
-        expired = [file.path for file in base.files if "date=0" <= file.hour < first_kept]
-        if not expired:
-            return
+        hours = {file.hour for file in base.files if "date=0" <= file.hour < first_kept}
+        hours -= {file.hour for file in base.files if file.modified_ms > before_at * 1_000}
+        if not hours:
+            return []
+        expired = [file.path for file in base.files if file.hour in hours]
         with suppress(AlreadyExistsError):
             commits.commit(base, commits.announce([]), expired, forgotten=deleted)
-            return
+            return sorted(hours)

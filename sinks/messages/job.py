@@ -16,6 +16,7 @@ URL_VARIABLE = "SLUICEMQ_MESSAGE_STORE"
 DEFAULT_INTERVAL_MS = 5_000
 """Each batch costs Spark half a second of CPU, however small it is."""
 DEFAULT_KEEP_DAYS = 30
+FILTER_HELP = "store only messages that match an MQTT filter; repeatable; default: all except $SYS"
 
 _JOB = RowJob(
     name=MESSAGE_SINK,
@@ -28,6 +29,7 @@ _JOB = RowJob(
     columns=message_columns,
     interval_ms=DEFAULT_INTERVAL_MS,
     keep_days=DEFAULT_KEEP_DAYS,
+    filter_help=FILTER_HELP,
 )
 parse_arguments, main = _JOB.parse_arguments, _JOB.main
 

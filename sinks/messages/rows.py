@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 import pyarrow as pa  # type: ignore[import-untyped]
@@ -13,6 +13,7 @@ from typing_extensions import override
 from contracts import publish_record
 from sinks.appending import RowFormat
 from sinks.partition_rows import header_lists
+from sinks.topic_filters import matches_any
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.topics import validate_topic
@@ -21,8 +22,10 @@ from stores.messages import ArrivedMessage, MessageStore
 _CONFIRMED = (b"1", b"2")
 
 
-def message_columns(records: DataFrame) -> DataFrame:
+def message_columns(records: DataFrame, filters: Sequence[str] = ()) -> DataFrame:
     """Records → partition, offset, at_ms, is_wanted, key, value, headers.
+
+    A wanted message matches one of the MQTT `filters`, or without any, is not under `$SYS`.
 
     Unwanted rows are kept so that the position advances, but with null content to avoid copying it. Probes, whose
     key is not a valid topic, are unwanted at any QoS.
@@ -30,7 +33,8 @@ def message_columns(records: DataFrame) -> DataFrame:
     is_confirmed = F.exists(
         "headers", lambda header: (header["key"] == h.QOS) & header["value"].isin(*_CONFIRMED)
     )
-    is_wanted = F.coalesce(is_confirmed & ~F.startswith("key", F.lit(b"\0")), F.lit(False))
+    is_selected = matches_any(F.col("key"), filters) if filters else ~matches_any(F.col("key"), ["$SYS/#"])
+    is_wanted = F.coalesce(is_confirmed & is_selected & ~F.startswith("key", F.lit(b"\0")), F.lit(False))
     wanted = [F.when(is_wanted, F.col(name)).alias(name) for name in ("key", "value", "headers")]
     at_ms = F.unix_millis("timestamp").alias("at_ms")
     return records.select("partition", "offset", at_ms, is_wanted.alias("is_wanted"), *wanted)

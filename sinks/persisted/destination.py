@@ -80,9 +80,9 @@ class PersistedDestination(Destination):
     def problem(self) -> str | None:
         return self._marks_beyond_source() or self._store.misconfiguration()
 
-    def tidy(self) -> None:
+    def tidy(self, now: float) -> None:
         """Delete messages past their time to live."""
-        if deleted := self._store.drop_expired():
+        if deleted := self._store.drop_expired(now):
             self._progress.past_ttl += deleted
             _log.info("Deleted %d expired messages", deleted)
 

@@ -48,7 +48,9 @@ class Publishes:
         admin.create_topics([new])[name].result(60)
         await_leaders(self.bootstrap, [KafkaTopic(name, self.partitions)])
 
-    def publish(self, count: int, *, at_ms: int = FIRST_MS, qos: int = 1, topics: int = 7) -> None:
+    def publish(
+        self, count: int, *, at_ms: int = FIRST_MS, qos: int = 1, topics: int = 7, level: str = "t"
+    ) -> None:
         """Write so many messages on several MQTT topics, and a probe before each tenth; returns when all are there."""
         for _ in range(count):
             number = next(self._numbers)
@@ -57,7 +59,7 @@ class Publishes:
                     probe_record.PROBE_KEY.encode(), b"", probe_record.encode_headers("gw1", number), at_ms,
                     partition=number // 10 % self.partitions,
                 )  # fmt: skip
-            record = PublishRecord(f"t/{number % topics}", b"%d" % number, "publisher", "gw1", qos)
+            record = PublishRecord(f"{level}/{number % topics}", b"%d" % number, "publisher", "gw1", qos)
             self._produce(record.topic.encode(), record.payload, publish_record.encode_headers(record), at_ms)
         assert self.producer.flush(120) == 0
 

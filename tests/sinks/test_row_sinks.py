@@ -19,8 +19,9 @@ from contracts import historical_record
 from contracts.historical_record import HistoricalRecord
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sinks.historical import job as historical_job
+from sinks.historical.rows import HistoricalFormat
 from sinks.messages import job as messages_job
-from sinks.row_destination import RowSink
+from sinks.row_destination import RowDestination, RowSink
 from sinks.supervision import Supervisor
 from stores.historical import StatisticsStore
 from stores.messages import FoundMessage, MessageRange, MessageStore
@@ -40,8 +41,8 @@ def append_all(spark: SparkSession, sink: RowSink) -> Supervisor:
     return supervisor
 
 
-def message_sink(publishes: Publishes, url: str) -> RowSink:
-    arguments = ["--kafka", publishes.bootstrap, "--topic-prefix", publishes.topics.prefix]
+def message_sink(publishes: Publishes, url: str, *flags: str) -> RowSink:
+    arguments = ["--kafka", publishes.bootstrap, "--topic-prefix", publishes.topics.prefix, *flags]
     return messages_job.parse_arguments([*arguments, "--database", url, "--trigger", "available-now"])
 
 
@@ -83,6 +84,30 @@ def test_confirmed_messages_are_stored(spark: SparkSession, publishes: Publishes
         assert append_all(spark, sink).progress.total.stored == 0
         assert store.positions(range(publishes.partitions)) == ends  # QoS 0 behind them is read once, too
         assert stored(store)[0].client_id == "publisher"
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("flags", "wanted"),
+    [([], {"t", "$aws", "$SYSTEM"}), (["--topic-filter=#", "--topic-filter=$SYS/+"], {"t", "$SYS"})],
+)
+def test_system_topics_are_stored_only_on_request(spark, publishes, tmp_path, flags, wanted):
+    url = f"sqlite:///{tmp_path}/messages.db"
+    for level in ("t", "$SYS", "$aws", "$SYSTEM"):
+        publishes.publish(1, level=level)
+    append_all(spark, message_sink(publishes, url, *flags))
+    with closing(MessageStore(url)) as store:
+        assert {found.topic.partition("/")[0] for found in store.topics("", 0, 10)[1]} == wanted
+
+
+def test_rows_are_deleted_by_the_given_time(tmp_path, caplog):
+    url, day = f"sqlite:///{tmp_path}/statistics.db", 86_400
+    caplog.set_level("INFO", "sinks")
+    with closing(StatisticsStore(url)) as store, closing(RowDestination(HistoricalFormat(url), 1)) as sink:
+        store.write(0, None, 2, [HistoricalRecord("gw1", at * 1_000, {"n": at}) for at in (1, day)])
+        sink.tidy(2 * day)
+        assert [point.value for point in store.points("n", 0, 1 << 60, 1)] == [day]
+    assert "Deleted 1 rows from before 1970-01-02 00:00:00 UTC" in caplog.text
 
 
 @pytest.mark.long

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import sys
+import time
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -68,7 +69,7 @@ def vacuum_tasks(spark: SparkSession, place: str) -> int:
     """The task count of the largest compaction or cleanup stage."""
     context = spark.sparkContext
     context.setJobGroup(_VACUUM, "")
-    DeltaArchive(spark, place, CompactionSettings()).compact()
+    DeltaArchive(spark, place, CompactionSettings()).compact(time.time())
     tracker = context.statusTracker()
     jobs = [tracker.getJobInfo(job) for job in tracker.getJobIdsForGroup(_VACUUM)]
     stages = [tracker.getStageInfo(stage) for job in jobs if job for stage in job.stageIds]
@@ -88,11 +89,12 @@ def extend_version_1(spark: SparkSession, place: str) -> list[int]:
 def expire(spark: SparkSession, place: str) -> list[object]:
     """Expire one of two hours after an empty batch; returns the other, and the offsets once no batch is in the log."""
     spark.conf.set("spark.databricks.delta.properties.defaults.checkpointInterval", "2")
-    records = spark.range(2).selectExpr("id", "DATE'1970-01-01' AS date", "'0' || id AS hour")
+    date = "IF(id = 0, DATE'1970-01-01', DATE'2999-01-01') AS date"
+    records = spark.range(2).selectExpr("id", date, "'0' || id AS hour")
     archive = DeltaArchive(spark, place, CompactionSettings())
     archive.append(records, {}, {0: 2})
     archive.append(records.where("id > 5"), {0: 2}, {0: 5})
-    archive.expire(2 * 3_600 - 1)
+    archive.expire(time.time() + 1)
     for version in (0, 1):  # as Delta does after 30 days
         Path(place, DELTA_LOG, f"{version:020}.json").unlink()
     return [[row.hour for row in spark.read.format("delta").load(place).collect()], archive.positions()]

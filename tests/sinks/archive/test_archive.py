@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import signal
 import time
 from collections.abc import Iterable
@@ -22,6 +23,7 @@ from sinks.archive.commits import Commits, DataFile
 from sinks.archive.compaction import CompactionSettings, compact_hours
 from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.job import Settings, supervised
+from sinks.archive.parquet import ParquetArchive
 from sinks.archive.retention import expire_hours
 from sinks.errors import SinkFailedError
 from sinks.supervision import Supervisor
@@ -35,6 +37,7 @@ from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes
 pytestmark = pytest.mark.integration
 
 TIMEOUT = 150.0
+YEAR = 365 * 86_400
 AT_ONCE = CompactionSettings(settle_seconds=0, grace_seconds=0)
 
 
@@ -152,22 +155,57 @@ def test_files_of_version_1_are_read_beside_new_ones_until_compaction_converts_t
     assert plain() == decoded[:20]
 
 
-def test_filtered_and_expired_messages_do_not_return(spark, publishes, tmp_path):
+def test_filtered_and_expired_messages_do_not_return(spark, publishes, tmp_path, monkeypatch, caplog):
     replay = Replay(spark, publishes.bootstrap, publishes.topics, archive=str(tmp_path))
     publishes.publish(7)
     archive_all(spark, publishes, tmp_path, filters=("other/#",))
     assert rows(replay.messages()) == list((tmp_path / "_staging").iterdir()) == []
     publishes.publish(7)
     publishes.publish(7, at_ms=int(time.time() * 1_000) - 23 * HOUR_MS)
-    archive_all(spark, publishes, tmp_path, filters=("t/1", "+/1", "+/2"))
+    with monkeypatch.context() as patched:  # as if the files were written long ago
+        patched.setattr("sinks.archive.staging.DataFile", lambda path, size, _: DataFile(path, size, 0))
+        archive_all(spark, publishes, tmp_path, filters=("t/1", "+/1", "+/2"))
     assert sorted(int(value) for _, _, value in rows(replay.messages())) == [8, 9, 15, 16]
-    archive_all(spark, publishes, tmp_path, keep_days=1, compaction=AT_ONCE)
+    publishes.publish(1, at_ms=int(time.time() * 1_000))
+    caplog.set_level("INFO", "sinks")
+    archive_all(spark, publishes, tmp_path, filters=("other/#",), keep_days=1)
+    commits_of(spark, tmp_path)[1].clean(grace_seconds=0)
     assert len(list(tmp_path.glob("date=*"))) == 1
+    assert time.strftime("date=%Y-%m-%d/hour=%H", time.gmtime(FIRST_MS / 1_000)) in caplog.text
     publishes.publish(1)
     history = mqtt.read(
         spark, archive=tmp_path, kafka=publishes.bootstrap, topic_prefix=publishes.topics.prefix
     )
-    assert sorted(int(row.payload) for row in history.select("payload").collect()) == [15, 16, 21]
+    assert sorted(int(row.payload) for row in history.select("payload").collect()) == [15, 16, 22]
+
+
+def test_a_wrong_clock_expires_nothing(spark, publishes, tmp_path, monkeypatch):
+    now = time.time()
+    publishes.publish(7, at_ms=int(now * 1_000))
+    publishes.publish(7)  # from a gateway whose clock is behind
+    archive_all(spark, publishes, tmp_path)
+    _, commits = commits_of(spark, tmp_path)
+    before = commits.latest()
+    monkeypatch.setattr(time, "time", lambda: now + YEAR)
+    archive_all(spark, publishes, tmp_path, keep_days=90, compaction=CompactionSettings(target_bytes=1))
+    assert commits.latest() == before  # the empty batch has made no commit either
+
+
+def test_files_are_kept_for_their_grace_period_by_every_clock(spark, tmp_path):
+    folder, commits = commits_of(spark, tmp_path)
+    replaced = DataFile("date=1970-01-01/hour=00/replaced.parquet", 0, 0)
+    folder.create(replaced.path, "")
+    commits.commit(commits.latest(), commits.announce([]), [replaced.path], {0: 1})
+    folder.create("_staging/running/0.parquet", "")
+    for file in tmp_path.glob("_*/**/*"):  # the file server is behind
+        os.utime(file, (time.time() - YEAR,) * 2)
+    commits.clean(grace_seconds=3_600)
+    assert (tmp_path / "_staging/running/0.parquet").exists()
+    ahead = CompactionSettings(clock=lambda: time.time() + YEAR)
+    ParquetArchive(spark, str(tmp_path), ahead).compact(time.time())
+    assert (tmp_path / replaced.path).exists()
+    ParquetArchive(spark, str(tmp_path), ahead).compact(time.time() + 3_601)
+    assert not (tmp_path / replaced.path).exists()
 
 
 def test_an_expiry_survives_a_concurrent_batch_and_a_crash(spark, tmp_path, monkeypatch):

@@ -148,3 +148,20 @@ def test_missing_delta_jars_are_reported(spark: SparkSession, tmp_path: Path) ->
     (tmp_path / DELTA_LOG / f"{0:020}.json").write_text("{}")
     with pytest.raises(ReplayError, match="is a Delta Lake table: start Spark with Delta's package"):
         Replay(spark, "k:1", archive=str(tmp_path)).messages(EARLIEST, LATEST)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_a_stuck_table_recovers_and_wrong_clocks_delete_nothing(tmp_path: Path) -> None:
+    done = subprocess.run(
+        [sys.executable, str(Path(__file__).with_name("delta_faults.py")), str(tmp_path)],
+        env=submit_environment(tmp_path, "local[2]", delta_jars()),
+        stdout=subprocess.PIPE,
+        text=True,
+        check=True,
+    )
+    assert json.loads(done.stdout.splitlines()[-1]) == {
+        "stuck": [0, 1, 2, 3],
+        "misdated": [[0, 1], ["date=1970-01-01/hour=00"], []],
+        "vacuum": [True, True, False],
+    }

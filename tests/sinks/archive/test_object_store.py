@@ -27,7 +27,7 @@ pytestmark = [
 
 PACKAGE = "org.apache.hadoop:hadoop-aws:3.5.0"
 READER = """
-import json, sys
+import json, sys, time
 import sluicemq.spark as mqtt
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
@@ -36,7 +36,7 @@ from sinks.archive.parquet import ParquetArchive
 form, place, kafka, prefix = sys.argv[1:]
 spark = mqtt.session()
 settings = CompactionSettings(settle_seconds=0, grace_seconds=0)
-compacted = (DeltaArchive if form == "delta" else ParquetArchive)(spark, place, settings).compact()
+compacted = (DeltaArchive if form == "delta" else ParquetArchive)(spark, place, settings).compact(time.time())
 def numbers(**cluster):
     return sorted(row.data for row in mqtt.read(spark, schema="int", archive=place, **cluster).collect())
 print(json.dumps([compacted, numbers(), numbers(kafka=kafka, topic_prefix=prefix)]))

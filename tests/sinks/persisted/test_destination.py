@@ -45,8 +45,11 @@ def test_each_drop_is_counted_with_its_reason(sink):
     for one in sink.log.rows[3:]:
         one["headers"][:0] = [{"key": name, "value": b"1"} for name in ("message-expiry", "published-at")]
     sink.attempt(6, 10)
-    sink.clock.return_value += 31 * DAY
-    sink.destination.tidy()
+    now = sink.clock.return_value
+    sink.clock.return_value += 365 * DAY
+    sink.destination.tidy(now)
+    assert sink.writer.progress.past_ttl == 0
+    sink.destination.tidy(now + 31 * DAY)
     watched = SimpleNamespace(progress=sink.writer.progress, restarts=0), SimpleNamespace(lag={})
     assert {
         sample.labels.get("reason", "limit"): sample.value
