@@ -121,6 +121,14 @@ def up(
             help="Store acknowledged QoS 1 and 2 messages in this SQLite, PostgreSQL or MySQL database.",
         ),
     ] = None,
+    message_store_topic_filter: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="FILTER",
+            help="Store only messages that match an MQTT filter. Repeatable.",
+            show_default="all except $SYS",
+        ),
+    ] = None,
     statistics: Annotated[bool, typer.Option(help="Store gateway statistics in SQL, for charts.")] = True,
     statistics_store: Annotated[
         str | None,
@@ -214,9 +222,10 @@ def up(
         store=store,
         archive=archive,
         archive_format=archive_format,
-        archive_filters=_archive_filters(archive_topic_filter or []),
+        archive_filters=_topic_filters(archive_topic_filter, "--archive-topic-filter"),
         archive_keep_days=archive_keep_days,
         message_store=message_store,
+        message_store_filters=_topic_filters(message_store_topic_filter, "--message-store-topic-filter"),
         statistics=statistics,
         statistics_store=statistics_store,
         administration=admin,
@@ -295,8 +304,8 @@ def request_stop(_number: int, _frame: FrameType | None) -> None:
     raise StopRequested
 
 
-def _archive_filters(given: list[str]) -> tuple[str, ...]:
+def _topic_filters(given: list[str] | None, flag: str) -> tuple[str, ...]:
     try:
-        return tuple(TopicPattern.parse(one).filter for one in given)
+        return tuple(TopicPattern.parse(one).filter for one in given or ())
     except TopicError as error:
-        raise typer.BadParameter(str(error), param_hint="--archive-topic-filter") from None
+        raise typer.BadParameter(str(error), param_hint=flag) from None

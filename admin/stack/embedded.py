@@ -90,6 +90,8 @@ class StackOptions:
     """None keeps archived messages forever."""
     message_store: str | None = None
     """The message store's URL; None disables it."""
+    message_store_filters: tuple[str, ...] = field(default=(), kw_only=True)
+    """The MQTT filters of the messages to store; empty for all except `$SYS`."""
     statistics: bool = False
     """Whether to store gateway statistics in SQL."""
     statistics_store: str | None = None
@@ -395,6 +397,7 @@ def _sinks(options: StackOptions, data: DataFolder, own_store: ValkeyServer | No
         (options.statistics_store or data.statistics) if options.statistics else None,
         options.archive_filters,
         options.archive_keep_days,
+        options.message_store_filters,
     )
 
 

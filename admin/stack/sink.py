@@ -54,6 +54,8 @@ class Sinks:
     """The MQTT filters of the messages to archive; empty for all."""
     archive_keep_days: int | None = None
     """None keeps archived messages forever."""
+    message_store_filters: tuple[str, ...] = ()
+    """The MQTT filters of the messages to store; empty for all except `$SYS`."""
 
     def __bool__(self) -> bool:
         """Whether any sink is enabled."""
@@ -141,6 +143,7 @@ def sink_part(
         command += [f"--archive-topic-filter={one}" for one in sinks.archive_filters]
         if sinks.archive_keep_days is not None:
             command.append(f"--archive-keep-days={sinks.archive_keep_days}")
+    command += [f"--message-store-topic-filter={one}" for one in sinks.message_store_filters]
     # URLs may contain passwords, so keep them off the command line. An empty value masks an inherited one.
     environment = {**submit_environment(), **{name: url or "" for name, url in sinks.urls.items()}}
     environment |= cluster.environment() if cluster else {}

@@ -119,6 +119,17 @@ def test_the_archives_limits_come_from_the_file_or_the_flags(toml, monkeypatch):
     assert limits(*config, "--archive-topic-filter=#", "--archive-keep-days=2") == (("#",), 2)
 
 
+def test_the_message_stores_filters_come_from_the_file_or_the_flags(toml, monkeypatch):
+    def filters(*flags):
+        [sink], _, _ = several.parse_arguments(["--kafka=k:1", "--message-store=there", *flags])
+        return sink.columns.keywords["filters"]
+
+    monkeypatch.setattr("sinks.row_destination.RowSink.sink", lambda sink: sink)
+    config = "--config", str(toml('[messages]\ntopic_filter = ["#", "$SYS/#"]'))
+    assert filters(*config) == ("#", "$SYS/#")
+    assert filters(*config, "--message-store-topic-filter=a/#") == ("a/#",)
+
+
 @pytest.mark.parametrize(
     "flag", ["--topic-filter=a/#/b", "--topic-filter=", "--keep-days=0", "--keep-days=1h"]
 )

@@ -123,3 +123,9 @@ def test_the_archives_limits_reach_the_job(tmp_path: Path) -> None:
     with locked_data_folder(tmp_path) as data:
         part = sink_part(data, "k:1", Sinks(archive="there", archive_filters=("#",), archive_keep_days=3))
     assert part.command[-2:] == ["--archive-topic-filter=#", "--archive-keep-days=3"]
+
+
+def test_the_message_stores_filters_reach_the_job(tmp_path: Path) -> None:
+    with locked_data_folder(tmp_path) as data:
+        part = sink_part(data, "k:1", Sinks(message_store="there", message_store_filters=("#",)))
+    assert part.command[-1] == "--message-store-topic-filter=#"
