@@ -10,11 +10,15 @@ idempotent, because the last record about an offset determines its state.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from array import array
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import compress
 from typing import Generic, TypeVar
 
 from contracts import json_text
+from contracts.overflow import OverflowMark
 from contracts.persisted_record import Event, EventKind, Message
 from contracts.retained_record import is_copy
 from sluicemq.formats.errors import RecordError
@@ -164,7 +168,7 @@ class PendingBacklog(Generic[T]):
             self.acked(event.offsets)
         elif event.kind is EventKind.RECEIVED:
             self.received(event.offsets)
-        else:
+        elif event.kind is EventKind.CLEARED:
             self.cleared(event.offset)
 
     def acked(self, offsets: Iterable[int]) -> None:
@@ -185,9 +189,34 @@ class PendingBacklog(Generic[T]):
         self.received_offsets = {offset for offset in self.received_offsets if offset >= below}
 
 
+def unfinished_shares(records: Iterable[Message | Event], offsets: range) -> Sequence[int]:
+    """The ascending offsets within a range at which one client's records have a shared message that needs a PUBLISH.
+
+    It takes nine bytes for each message in the range, and stops reading once none is left.
+    """
+    found, is_open, left, repeats = array("q"), bytearray(), 0, Repeats()
+    for record in records:
+        if isinstance(record, Message):
+            identity = record.source_partition, record.source_offset, record.client_id, record.filter
+            if record.offset in offsets and _group_of(record.filter) and not repeats.is_repeat(*identity):
+                found.append(record.offset)
+                is_open.append(True)
+                left += 1
+        elif record.kind is EventKind.CLEARED:
+            is_open, left = bytearray(len(found)), 0
+        elif record.kind is not EventKind.DROPPED:
+            for offset in record.offsets:
+                index = bisect_left(found, offset)
+                if index < len(found) and found[index] == offset and is_open[index]:
+                    is_open[index], left = False, left - 1
+        if not left and record.offset >= offsets.stop - 1:
+            break
+    return array("q", compress(found, is_open))
+
+
 @dataclass(slots=True)
 class ClientChanges:
-    """What a batch changes for one client, to be applied in this order: cleared, deleted, received, added."""
+    """What a batch changes for one client, to be applied in this order: deleted, cleared, received, added."""
 
     cleared: int | None = None
     """Delete all messages and PUBREC markers below this offset."""
@@ -197,9 +226,20 @@ class ClientChanges:
     """Offsets that get a PUBREC marker, which replaces any stored message."""
     added: dict[int, Message] = field(default_factory=dict)
     """New messages by offset, ascending."""
+    dropped: OverflowMark | None = None
+    """From the latest `dropped` event."""
+    counts_cleared: bool = False
+    """Whether the stored messages that `cleared` deletes are a session's loss."""
+    discarded: set[int] = field(default_factory=set)
+    """The messages of this batch that are such a loss. They were never stored."""
+
+    @property
+    def has_events(self) -> bool:
+        """Whether it does more than add messages."""
+        return self.cleared is not None or bool(self.deleted or self.received or self.dropped)
 
     def __bool__(self) -> bool:
-        return self.cleared is not None or bool(self.deleted or self.received or self.added)
+        return self.has_events or bool(self.added)
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,7 +290,10 @@ class PartitionFold:
             else:
                 self._of(record.client_id).added[record.offset] = record
         elif record.kind is EventKind.CLEARED:
-            self._clear(self._of(record.client_id), record.offset)
+            self._clear(self._of(record.client_id), record)
+        elif record.kind is EventKind.DROPPED:
+            changes, mark = self._of(record.client_id), OverflowMark(*record.offsets)
+            changes.dropped = max(mark, changes.dropped or mark)
         else:
             self._finish(self._of(record.client_id), record)
 
@@ -269,8 +312,14 @@ class PartitionFold:
             changes = self.clients[client_id] = ClientChanges()
         return changes
 
+    @property
+    def _stored_below(self) -> int:
+        return self.start.next_offset if self.start else 0
+
     def _finish(self, changes: ClientChanges, event: Event) -> None:
-        stored_below = self.start.next_offset if self.start else 0
+        stored_below = self._stored_below
+        if changes.discarded:
+            changes.discarded.difference_update(event.offsets)
         for offset in event.offsets:
             changes.added.pop(offset, None)
             if event.kind is EventKind.RECEIVED:
@@ -278,15 +327,17 @@ class PartitionFold:
                 changes.deleted.discard(offset)
                 continue
             changes.received.discard(offset)
-            # Skip offsets that were never stored, or that this batch's `cleared` already deletes.
-            if offset < stored_below and offset >= (changes.cleared or 0):
+            if offset < stored_below:
                 changes.deleted.add(offset)
 
-    @staticmethod
-    def _clear(changes: ClientChanges, below: int) -> None:
-        changes.cleared = below
-        # All earlier changes have lower offsets than this event.
-        changes.deleted.clear()
+    def _clear(self, changes: ClientChanges, event: Event) -> None:
+        if changes.cleared is None:
+            changes.counts_cleared = event.is_counted
+        changes.cleared = event.offset
+        if event.is_counted:
+            changes.discarded.update(changes.added)
+        # Messages that reached the client stay listed, so that they are not counted with the rest.
+        changes.deleted.update(offset for offset in changes.received if offset < self._stored_below)
         changes.received.clear()
         changes.added.clear()
 

@@ -1,8 +1,8 @@
 """Records of `tbmq.msg.persisted`: messages for persistent clients, and their acknowledgements.
 
 Key = client id (UTF-8), so a client's records are ordered in one partition. A message is a routed record
-(contracts/routed_record.py). An event comes from a gateway or, for `cleared`, also from a session owner. Its first
-header is `event`, and its value is a JSON array of offsets in the same partition.
+(contracts/routed_record.py). An event comes from a gateway, a session owner or a forwarder. Its first header is
+`event`, and its value is a JSON array of offsets in the same partition.
 
 A message is identified by its offset. The packet id derives from it, so every gateway resends with the same id.
 """
@@ -16,6 +16,7 @@ from typing import Annotated
 
 import msgspec
 
+from contracts.overflow import OverflowMark
 from contracts.routed_record import decode_route
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -23,6 +24,7 @@ from sluicemq.formats.errors import RecordError
 EVENT = "event"
 """First header of an event; its value is the kind."""
 
+_UNCOUNTED = b"uncounted"
 _PACKET_IDS = 65_535
 _HIGHEST_OFFSET = (1 << 63) - 1
 _OFFSETS = msgspec.json.Decoder(tuple[Annotated[int, msgspec.Meta(ge=0, le=_HIGHEST_OFFSET)], ...])
@@ -37,6 +39,8 @@ class EventKind(StrEnum):
     """PUBREC arrived, so only PUBREL may be resent. `acked` follows on PUBCOMP."""
     CLEARED = "cleared"
     """A clean start or the end of the session: discards the client's messages before this event."""
+    DROPPED = "dropped"
+    """Nobody will deliver what the store's limit has trimmed. In place of offsets, it has an `OverflowMark`."""
 
 
 class Message(msgspec.Struct, frozen=True):
@@ -72,6 +76,8 @@ class Event:
     kind: EventKind
     offsets: tuple[int, ...] = ()
     """The messages' offsets in the same partition; empty for `cleared`."""
+    is_counted: bool = True
+    """Whether the sink counts what a `cleared` discards."""
 
 
 def packet_id(offset: int) -> int:
@@ -87,10 +93,17 @@ def encode_key(client_id: str) -> bytes:
     return client_id.encode()
 
 
-def encode_event(kind: EventKind, offsets: Iterable[int] = ()) -> tuple[bytes, h.Headers]:
-    """Value and headers of an event; `cleared` has no offsets and an empty value."""
-    value = b"" if kind is EventKind.CLEARED else msgspec.json.encode(list(offsets))
-    return value, [(EVENT, kind.value.encode())]
+def encode_event(
+    kind: EventKind, offsets: Iterable[int] = (), *, is_counted: bool = True
+) -> tuple[bytes, h.Headers]:
+    """Value and headers of an event.
+
+    `cleared` has no offsets. It is not counted if its writer counts the messages, or if no session was owed them.
+    """
+    headers = [(EVENT, kind.value.encode())]
+    if kind is EventKind.CLEARED:
+        return b"" if is_counted else _UNCOUNTED, headers
+    return msgspec.json.encode(list(offsets)), headers
 
 
 def decode(
@@ -131,8 +144,11 @@ def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes 
     except ValueError:
         raise RecordError(f"header {EVENT} is {shown!r}: write one of {', '.join(EventKind)}") from None
     if known is EventKind.CLEARED:
-        return Event(offset, client_id, known)
+        return Event(offset, client_id, known, is_counted=value != _UNCOUNTED)
     try:
-        return Event(offset, client_id, known, _OFFSETS.decode(value or b""))
+        offsets = _OFFSETS.decode(value or b"")
     except (msgspec.DecodeError, ValueError):
         raise RecordError(f"the value of an {EVENT} {known} is not a JSON array of offsets") from None
+    if known is EventKind.DROPPED and len(offsets) != len(OverflowMark._fields):
+        raise RecordError(f"the value of an {EVENT} {known} is not an offset and a count")
+    return Event(offset, client_id, known, offsets)

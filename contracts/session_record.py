@@ -82,7 +82,8 @@ class ReturnPart:
 class PendingReturn:
     """Messages in a client's queue that its owner has yet to return to their share groups. It can outlive the session.
 
-    Until then, a DEVICE's are still in its session. An APPLICATION's are not, although its Kafka topic has them.
+    Until then, a DEVICE's are still in its session, unless that has ended. An APPLICATION's are not,
+    although its Kafka topic has them.
     """
 
     connection: str
@@ -97,6 +98,9 @@ class PendingReturn:
     """As in `SessionRecord`."""
     below_qos_2: tuple[str, ...] = ()
     """The groups that the client had subscribed to at QoS 0 or 1."""
+    has_ended: bool = False
+    """Whether it is what an ended session has left: an APPLICATION's queue, or what the store had trimmed from a
+    DEVICE's. The messages that do not return are counted as dropped."""
 
 
 @dataclass(frozen=True, slots=True)

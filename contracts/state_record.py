@@ -231,6 +231,7 @@ class RouterState:
     """Those that are unavailable or about to be removed; None from a release that ignores removals."""
     dropped: Mapping[str, int] = field(default_factory=dict)
     """Messages that it has dropped since it started, by the `reason` of its metric."""
+    dropped_per_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,6 +252,7 @@ class SinkState:
     """The id of the session sink's store, once it is known."""
     dropped: Mapping[str, int] = field(default_factory=dict)
     """Queued messages that the session sink has dropped since it started, by reason."""
+    dropped_per_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

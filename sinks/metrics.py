@@ -30,6 +30,7 @@ _COUNTERS = {
     "stored": "Rows written: messages or gateway statistics.",
     "deleted": "Stored messages deleted after acknowledgement.",
     "dropped": "Messages dropped by the per-client queue limit.",
+    "discarded": "Unacknowledged messages of sessions that have ended.",
     "operations": "Commands or statements sent to the store.",
 }
 

@@ -39,11 +39,13 @@ class Counters:
     deleted: int = 0
     """Stored messages deleted after an acknowledgement or PUBREC."""
     dropped: int = 0
-    """Messages dropped by the per-client limit."""
+    """Messages that the per-client limit has trimmed, and that their client will not get."""
     expired: int = 0
     """Messages past their Message Expiry Interval that were deleted from full queues."""
     operations: int = 0
     """Store commands or statements, including two per partition and batch to read and write the position."""
+    discarded: int = 0
+    """Unacknowledged messages of sessions that have ended."""
 
     def add(self, other: Counters) -> None:
         """Add `other` in place."""

@@ -46,6 +46,17 @@ class Progress:
         self.failure = Failure(reason, earlier.since if earlier else time.time())
 
     @property
+    def dropped(self) -> dict[str, int]:
+        """The queued messages that no client will get, by reason, since the start."""
+        total = self.total
+        return {
+            "queue_limit": total.dropped,
+            "session_ended": total.discarded,
+            "ttl": self.past_ttl,
+            "message_expiry": total.expired,
+        }
+
+    @property
     def all_batches(self) -> int:
         """Batches since the start."""
         return self._logged_batches + self.batches

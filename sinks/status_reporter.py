@@ -18,6 +18,7 @@ from kafkaio.clients import new_best_effort_producer
 from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
 from sinks.observed import Watched
 from sluicemq.kafka.timeouts import round_trip
+from telemetry.growth import Growth
 from telemetry.health import Health
 from telemetry.version import installed_version
 
@@ -40,6 +41,7 @@ class StatusReporter:
         self._state = SinkState(name, 0, INTERVAL_SECONDS, epoch_ms(), "starting", installed_version())
         self._sink: Watched | None = None
         self._health = Health()
+        self._drops = Growth()
         self._exit: list[FailingCheck] = []
         producer = _shared_producer(kafka)
         self._reporter = StateReporter(name, topic, lambda: producer, self._records)
@@ -82,11 +84,14 @@ class StatusReporter:
         return [FailingCheck("query", failure.reason, round(1_000 * (failure.since or 0)))] if failure else []
 
     def _record(self, failing: list[FailingCheck]) -> tuple[bytes, bytes]:
+        dropped = self._sink.supervisor.progress.dropped if self._sink else {}
         state = replace(
             self._state,
             at_ms=epoch_ms(),
             restarts=self._sink.supervisor.restarts if self._sink else 0,
             store_id=self._sink.supervisor.store_id if self._sink else None,
+            dropped={reason: count for reason, count in dropped.items() if count},
+            dropped_per_s=self._drops.per_second(sum(dropped.values())),
             # Reasons quote libraries, which quote URLs; every user of the console can read them.
             failing=tuple(replace(one, reason=_URL_LOGIN.sub("***@", one.reason)) for one in failing),
         )

@@ -21,6 +21,11 @@ def client_key(client_id: str) -> str:
     return encoded[:LONGEST_PLAIN_BYTES].decode(errors="ignore") + hashlib.sha256(encoded).hexdigest()
 
 
+def long_client_id(client_id: str) -> str | None:
+    """The whole id if its key is shortened, and otherwise None."""
+    return None if client_key(client_id) == client_id else client_id
+
+
 class ClientKey(TypeDecorator[str]):
     """A text column whose parameters are client ids and whose stored values are their keys."""
 

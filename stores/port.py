@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position
 from stores import stored_headers
 
@@ -32,7 +33,7 @@ class Limits:
     """A store's retention limits."""
 
     messages: int = 10_000
-    """Messages per client; those that have expired or soon will are dropped first, then the oldest (`stores.expiry`).
+    """Messages per client; those that have expired or soon will are trimmed first, then the oldest (`stores.expiry`).
 
     PUBREC markers must survive, so they do not count.
     """
@@ -82,6 +83,13 @@ class ClientBacklog:
     """Where to resume reading the log; None means from the beginning. The per-client part of its deduplication state
     may cover only this client.
     """
+    overflow: Overflow | None = None
+    """What the limit has trimmed, unless all of that is settled."""
+
+    @property
+    def trimmed(self) -> range:
+        """The offsets at which the log can have further shared messages for this client."""
+        return self.overflow.shared if self.overflow else range(0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +129,11 @@ class Store(Protocol):
         """How many messages past their Message Expiry Interval this object has deleted from full queues."""
         ...
 
+    @property
+    def discarded(self) -> int:
+        """How many stored messages this object has deleted at the end of their session."""
+        ...
+
     def check_requirements(self, *, writes: bool = True) -> None:
         """Raise `StoreUnavailableError` if the server is too old, or denies a command of the sink or of a reader."""
         ...
@@ -136,7 +149,7 @@ class Store(Protocol):
         Does nothing if the stored position already equals the end of the batch.
 
         Returns:
-            The number of unexpired messages dropped by the per-client limit.
+            The number of messages, trimmed by the per-client limit, that this batch settles as dropped.
 
         Raises:
             StalePositionError: The batch does not start at the stored position.
@@ -161,6 +174,10 @@ class Store(Protocol):
 
     def backlogs(self, partition: int, client_ids: Sequence[str]) -> dict[str, ClientBacklog]:
         """The same for one or more clients, at nearly the cost of one. It delays writers, so ask for a few dozen."""
+        ...
+
+    def overflows(self, partition: int) -> dict[str, Overflow]:
+        """Every `ClientBacklog.overflow` of a partition, by client id."""
         ...
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:

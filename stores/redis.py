@@ -20,6 +20,7 @@ import redis
 from redis.cluster import RedisCluster
 from typing_extensions import override
 
+from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
 from stores import redis_client, stored_headers
 from stores.errors import StalePositionError, StoreFullError, StoreUnavailableError
@@ -44,6 +45,10 @@ _NONE = "-"
 """Represents a missing offset in script arguments and replies."""
 _POSITION = ("next", "marks", "repeats", "repeats_at")
 """The fields that `_position` takes."""
+_OVERFLOW = ("first", "last", "total", "unsettled", "shared_from")
+"""The fields that `_overflow` takes."""
+_KEY_SECONDS = 100 * 365 * 86_400
+"""Replaces the expiry that earlier releases gave a queue. With one, a wrong clock on the server would delete it."""
 _SCAN_COUNT = 1_000  # keys per round trip; small enough not to block the server
 _PAGE = 100  # messages per round trip, which may be large
 
@@ -67,9 +72,7 @@ class RedisStore(Store):
         self._prefix = prefix
         self._limits = limits
         self._clock = clock
-        # Keys expire only if the sink fails to delete, and so to count, their messages in time.
-        self._key_seconds = limits.ttl_seconds + 3 * limits.tidy_seconds
-        self._operations = self._expired = 0
+        self._operations = self._expired = self._discarded = 0
         self._lock = Lock()
 
     @property
@@ -81,6 +84,11 @@ class RedisStore(Store):
     def expired(self) -> int:
         """See `Store`."""
         return self._expired
+
+    @property
+    def discarded(self) -> int:
+        """See `Store`."""
+        return self._discarded
 
     @override
     def check_requirements(self, *, writes: bool = True) -> None:
@@ -114,9 +122,10 @@ class RedisStore(Store):
                 else:
                     break
         if outcome == b"written":
-            dropped, expired, commands = details
+            dropped, expired, discarded, commands = details
             with self._lock:
                 self._expired += expired
+                self._discarded += discarded
             self._issued(commands)
             return int(dropped)
         self._issued(1)
@@ -149,15 +158,24 @@ class RedisStore(Store):
             ("HMGET", self._key(partition, "seen"), *client_ids),
             *(("ZRANGE", self._key(partition, "received", one), "0", "-1") for one in client_ids),
             *(("XRANGE", self._key(partition, "messages", one), "-", "+") for one in client_ids),
+            *self._overflow_reads(partition, client_ids),
         )
-        markers, entries = replies[: len(client_ids)], replies[len(client_ids) :]
+        columns = (
+            replies[start : start + len(client_ids)] for start in range(0, len(replies), len(client_ids))
+        )
         return {
             client_id: self._backlog_of(client_id, fields, *own)
-            for client_id, *own in zip(client_ids, lines, markers, entries, strict=True)
+            for client_id, *own in zip(client_ids, lines, *columns, strict=True)
         }
 
     def _backlog_of(
-        self, client_id: str, stored: list[Any], line: bytes | None, markers: list[bytes], entries: list[Any]
+        self,
+        client_id: str,
+        stored: list[Any],
+        line: bytes | None,
+        markers: list[bytes],
+        entries: list[Any],
+        overflow: list[Any],
     ) -> ClientBacklog:
         *fields, unfinished_end = stored
         position = _position(fields, {} if line is None else {client_id: line.decode()})
@@ -173,7 +191,21 @@ class RedisStore(Store):
             messages = [
                 one for one in messages if one.offset not in unfinished and one.offset not in received
             ]
-        return ClientBacklog(messages, received, position)
+        return ClientBacklog(messages, received, position, _overflow(overflow))
+
+    @override
+    def overflows(self, partition: int) -> dict[str, Overflow]:
+        [names] = self._read(("ZRANGE", self._key(partition, "overflowing"), "0", "-1"))
+        found: dict[str, Overflow | None] = {}
+        for chunk in _chunks(iter(names)):
+            clients = [name.decode() for name in chunk]
+            found |= zip(
+                clients, map(_overflow, self._read(*self._overflow_reads(partition, clients))), strict=True
+            )
+        return {client_id: one for client_id, one in found.items() if one is not None}
+
+    def _overflow_reads(self, partition: int, client_ids: Sequence[str]) -> Iterator[tuple[str, ...]]:
+        return (("HMGET", self._key(partition, "overflow", one), *_OVERFLOW) for one in client_ids)
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
         """See `Store`. One round trip. The counts include what a failed write has left."""
@@ -219,17 +251,17 @@ class RedisStore(Store):
     def _write(self, partition: int, batch: PartitionBatch, unfinished: bytes) -> Any:
         """Run write_batch.lua for the batch's clients and those that a failed write has left `unfinished` (JSON)."""
         clients = {**dict.fromkeys(json.loads(unfinished or "[]"), ClientChanges()), **batch.clients}
-        keys = [self._key(partition, name) for name in ("position", "seen", "nothing")]
+        keys = [self._key(partition, name) for name in ("position", "seen", "nothing", "overflowing")]
         marks, seen = split_repeats(batch.position.repeats)
         begins, repeats = (batch.begins, batch.expected.repeats) if batch.expected else (_NONE, "")
         now = int(self._clock() * 1000)
         arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks]
         arguments += [unfinished, json.dumps(list(clients))]
-        arguments += [now, self._key_seconds * 1000, self._limits.messages, now + SOON_MS]
+        arguments += [now, _KEY_SECONDS * 1000, self._limits.messages, now + SOON_MS]
         arguments.append(int(any(changes.added for changes in clients.values())))
         for client_id, changes in clients.items():
-            keys += self._client_keys(partition, client_id)
-            arguments += _arguments(changes)
+            keys += *self._client_keys(partition, client_id), self._key(partition, "overflow", client_id)
+            arguments += _arguments(client_id, changes)
         for line in seen.items():
             arguments += line
         return self._client.eval(_WRITE, len(keys), *keys, *arguments)
@@ -244,7 +276,6 @@ class RedisStore(Store):
                 }
                 if expiries := {id: at for id, at in found.items() if at is not None}:
                     self._client.zadd(index, expiries)
-                    self._client.expire(index, self._key_seconds)
                 if len(entries) < _PAGE:
                     break
                 start = "(" + entries[-1][0].decode()
@@ -313,8 +344,10 @@ def _deletions(changes: ClientChanges) -> list[Any]:
     return [_NONE if changes.cleared is None else changes.cleared, len(changes.deleted), *changes.deleted]
 
 
-def _arguments(changes: ClientChanges) -> list[Any]:
-    arguments = [*_deletions(changes), len(changes.received), *changes.received, len(changes.added)]
+def _arguments(client_id: str, changes: ClientChanges) -> list[Any]:
+    arguments = [client_id, stored_headers.shared_marker(client_id) or _NONE, *(changes.dropped or (-1, 0))]
+    arguments += int(changes.counts_cleared), *_deletions(changes)
+    arguments += len(changes.received), *changes.received, len(changes.added)
     for offset, message in changes.added.items():
         arguments += (
             offset,
@@ -323,6 +356,15 @@ def _arguments(changes: ClientChanges) -> list[Any]:
             message.value,
         )
     return arguments
+
+
+def _overflow(fields: list[Any]) -> Overflow | None:
+    first, last, total, unsettled, shared_from = fields
+    if first is None:
+        return None
+    return Overflow(
+        int(first), int(last), int(total), int(unsettled), int(shared_from) if shared_from else None
+    )
 
 
 def _position(fields: list[bytes | None], seen: dict[str, str]) -> Position | None:

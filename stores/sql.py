@@ -14,11 +14,8 @@ from threading import Lock
 from typing import Any
 
 from sqlalchemy import (
-    ColumnElement,
     Connection,
-    Delete,
     Engine,
-    FromClause,
     Select,
     Table,
     bindparam,
@@ -33,11 +30,12 @@ from sqlalchemy import (
 )
 from typing_extensions import override
 
+from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
 from stores import sql_engine, stored_headers
-from stores.client_keys import client_key
+from stores.client_keys import client_key, long_client_id
 from stores.errors import StalePositionError, StoreUnavailableError
-from stores.expiry import SOON_MS, expires_at_ms
+from stores.expiry import expires_at_ms
 from stores.port import (
     DEFAULT_LIMITS,
     ClientBacklog,
@@ -47,7 +45,8 @@ from stores.port import (
     StoredMessage,
     WaitingCounts,
 )
-from stores.tables import MESSAGES, POSITIONS, RECEIVED, SEEN
+from stores.sql_limit import QueueLimit, overflow_of
+from stores.tables import MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
 
 Rows = list[dict[str, Any]]
 
@@ -69,7 +68,7 @@ class SqlStore(Store):
         self._shown_url = shown_url
         self._limits = limits
         self._clock = clock
-        self._operations = self._expired = 0
+        self._operations = self._expired = self._discarded = 0
         self._lock = Lock()
         event.listen(engine, "before_cursor_execute", self._issued)
 
@@ -82,6 +81,11 @@ class SqlStore(Store):
     def expired(self) -> int:
         """See `Store`."""
         return self._expired
+
+    @property
+    def discarded(self) -> int:
+        """See `Store`."""
+        return self._discarded
 
     def check_requirements(self, *, writes: bool = True) -> None:
         """See `Store`. Opening the database has already checked its schema."""
@@ -106,13 +110,19 @@ class SqlStore(Store):
                         return 0  # already written; the earlier reply was lost
                     raise StalePositionError(partition, batch.begins, stored)
                 _write_position(connection, partition, batch.position, known=stored is not None)
-                self._write_changes(connection, partition, batch.clients)
-                dropped, expired = self._enforce_limit(connection, partition, batch)
+                limit = QueueLimit(connection, partition, self._limits.messages)
+                if dropped := limit.settle(batch.clients):
+                    of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
+                    connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped))
+                discarded = self._write_changes(connection, partition, batch.clients)
+                grown = (client_id for client_id, changes in batch.clients.items() if changes.added)
+                expired = limit.trim(grown, int(self._clock() * 1000))
         except exc.IntegrityError as error:
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
         with self._lock:
             self._expired += expired
+            self._discarded += discarded
         return dropped
 
     @override
@@ -141,6 +151,7 @@ class SqlStore(Store):
             lines = {row.client_id: row.filters for row in connection.execute(of_clients(SEEN))}
             markers = connection.execute(of_clients(RECEIVED)).all()
             rows = connection.execute(in_order).all()
+            overflows = {row.client_id: overflow_of(row) for row in connection.execute(of_clients(OVERFLOWS))}
         received: defaultdict[str, set[int]] = defaultdict(set)
         for marker in markers:
             received[marker.client_id].add(marker.log_offset)
@@ -154,8 +165,14 @@ class SqlStore(Store):
             key = client_key(client_id)
             seen = {client_id: lines[key]} if key in lines else {}
             position = Position(stored.next_offset, join_repeats(stored.marks, seen)) if stored else None
-            found[client_id] = ClientBacklog(messages[key], received[key], position)
+            found[client_id] = ClientBacklog(messages[key], received[key], position, overflows.get(key))
         return found
+
+    @override
+    def overflows(self, partition: int) -> dict[str, Overflow]:
+        with self._translating_errors(), self._reader.begin() as connection:
+            rows = connection.execute(select(OVERFLOWS).filter_by(kafka_partition=partition))
+            return {row.long_client_id or row.client_id: overflow_of(row) for row in rows}
 
     @override
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
@@ -202,15 +219,17 @@ class SqlStore(Store):
 
     def _write_changes(
         self, connection: Connection, partition: int, clients: Mapping[str, ClientChanges]
-    ) -> None:
-        """Apply changes in the order that `ClientChanges` requires: cleared, deleted, received, added."""
-        cleared: Rows = []
+    ) -> int:
+        """Apply changes in the order that `ClientChanges` requires. Returns how many messages were discarded."""
+        counted: Rows = []
+        uncounted: Rows = []
         gone: Rows = []
         received: Rows = []
         added: Rows = []
         now = int(self._clock() * 1000)
         for client_id, changes in clients.items():
             if changes.cleared is not None:
+                cleared = counted if changes.counts_cleared else uncounted
                 cleared.append({"client": client_id, "offset": changes.cleared})
             gone += [{"client": client_id, "offset": offset} for offset in changes.deleted | changes.received]
             key = {"kafka_partition": partition, "client_id": client_id}
@@ -219,72 +238,19 @@ class SqlStore(Store):
                 headers = stored_headers.encode(message.headers)
                 row = {"log_offset": offset, "stored_at_ms": now, "headers": headers, "value": message.value}
                 added.append(key | row | {"expires_at_ms": expires_at_ms(message.headers)})
+        discarded = 0
         for table in (MESSAGES, RECEIVED):
             of_client = delete(table).where(
                 table.c.kafka_partition == partition, table.c.client_id == bindparam("client")
             )
-            _execute(connection, of_client.where(table.c.log_offset < bindparam("offset")), cleared)
             _execute(connection, of_client.where(table.c.log_offset == bindparam("offset")), gone)
+            clearing = of_client.where(table.c.log_offset < bindparam("offset"))
+            deleted = _execute(connection, clearing, counted)
+            discarded += deleted if table is MESSAGES else 0
+            _execute(connection, clearing, uncounted)
         _execute(connection, insert(RECEIVED), received)
         _execute(connection, insert(MESSAGES), added)
-
-    def _enforce_limit(
-        self, connection: Connection, partition: int, batch: PartitionBatch
-    ) -> tuple[int, int]:
-        """Returns how many unexpired and expired messages it has deleted.
-
-        Uses separate statements for each client, which take the primary key even with stale statistics.
-        Counting 500 clients in one statement can make PostgreSQL scan the whole table (measured: 49 s for one batch).
-        """
-        grown: Rows = [{"client": client_id} for client_id, changes in batch.clients.items() if changes.added]
-        if not grown:
-            return 0, 0
-        dropped, expired, now = 0, 0, int(self._clock() * 1000)
-        expiring = select(MESSAGES.c.log_offset).filter_by(kafka_partition=partition)
-        if connection.scalar(select(expiring.where(MESSAGES.c.expires_at_ms.is_not(None)).exists())):
-            expired = connection.execute(self._excess_expiring(partition, now), grown).rowcount
-            dropped = connection.execute(self._excess_expiring(partition, now + SOON_MS), grown).rowcount
-        own = MESSAGES.alias()
-        oldest_kept = (
-            select(own.c.log_offset)
-            .where(own.c.kafka_partition == partition, own.c.client_id == bindparam("client"))
-            .order_by(own.c.kafka_partition.desc(), own.c.client_id.desc(), own.c.log_offset.desc())
-            .offset(self._limits.messages - 1)
-            .limit(1)
-            .scalar_subquery()
-        )
-        dropped += connection.execute(
-            delete(MESSAGES).where(
-                MESSAGES.c.kafka_partition == partition,
-                MESSAGES.c.client_id == bindparam("client"),
-                MESSAGES.c.log_offset < oldest_kept,
-            ),
-            grown,
-        ).rowcount
-        if dropped:
-            of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
-            connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped))
-        return dropped, expired
-
-    def _excess_expiring(self, partition: int, until_ms: int) -> Delete:
-        """Deletes a client's messages that expire by then, the earliest first, until it is within the limit."""
-
-        def of_client(table: FromClause) -> ColumnElement[bool]:
-            return (table.c.kafka_partition == partition) & (table.c.client_id == bindparam("client"))
-
-        def expiring() -> Select[Any]:
-            own = MESSAGES.alias()
-            found = select(own.c.log_offset).where(of_client(own), own.c.expires_at_ms <= until_ms)
-            return found.order_by(own.c.expires_at_ms, own.c.log_offset)
-
-        queue = MESSAGES.alias()
-        beyond = select(queue.c.log_offset).where(of_client(queue)).offset(self._limits.messages).subquery()
-        # Only a queue that has such a message is counted.
-        excess = case(
-            (expiring().exists(), select(func.count()).select_from(beyond).scalar_subquery()), else_=0
-        )
-        doomed = expiring().limit(select(excess).scalar_subquery())
-        return delete(MESSAGES).where(of_client(MESSAGES), MESSAGES.c.log_offset.in_(doomed))
+        return discarded
 
     def _issued(self, _: Any, __: Any, ___: Any, parameters: Sequence[Any], ____: Any, many: bool) -> None:
         with self._lock:
@@ -300,9 +266,8 @@ class SqlStore(Store):
             raise StoreUnavailableError(self._shown_url, sql_engine.reason(error)) from error
 
 
-def _execute(connection: Connection, statement: Any, rows: Rows) -> None:
-    if rows:
-        connection.execute(statement, rows)
+def _execute(connection: Connection, statement: Any, rows: Rows) -> int:
+    return connection.execute(statement, rows).rowcount if rows else 0
 
 
 def _lock_position(connection: Connection, partition: int) -> int | None:
@@ -324,7 +289,7 @@ def _write_position(connection: Connection, partition: int, position: Position, 
         {
             "kafka_partition": partition,
             "client_id": client_id,
-            "long_client_id": None if client_key(client_id) == client_id else client_id,
+            "long_client_id": long_client_id(client_id),
             "filters": line,
         }
         for client_id, line in seen.items()

@@ -8,6 +8,10 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
+from contracts.shared_record import is_group
+from sluicemq.formats.headers import FILTER
+from sluicemq.formats.topics import SHARE_PREFIX
+
 _read = json.JSONDecoder().decode  # twice as fast as json.loads on short input
 
 
@@ -22,3 +26,8 @@ def encode(headers: Sequence[tuple[str, bytes | None]]) -> str:
 def decode(text: str) -> list[tuple[str, bytes | None]]:
     """The inverse of `encode`."""
     return [(name, None if value is None else value.encode("latin-1")) for name, value in _read(text)]
+
+
+def shared_marker(key: str) -> str | None:
+    """A text in the headers of every shared message in a client's queue; None for a group's own queue."""
+    return None if is_group(key) else f'["{FILTER}","{SHARE_PREFIX}'

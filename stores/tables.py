@@ -52,3 +52,15 @@ RECEIVED = Table(
     Column("client_id", ClientKey, primary_key=True),
     Column("log_offset", BigInteger, primary_key=True, autoincrement=False),
 )
+OVERFLOWS = Table(
+    "persisted_overflow",
+    METADATA,
+    Column("kafka_partition", Integer, primary_key=True, autoincrement=False),
+    Column("client_id", ClientKey, primary_key=True),
+    Column("long_client_id", Text),
+    Column("first_offset", BigInteger, nullable=False),
+    Column("last_offset", BigInteger, nullable=False),
+    Column("total", BigInteger, nullable=False),
+    Column("unsettled", BigInteger, nullable=False),
+    Column("shared_from", BigInteger),
+)

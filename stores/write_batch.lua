@@ -5,18 +5,21 @@
 -- * Deletions only anticipate the log, which readers apply anyway.
 -- * Additions lie between the position and `unfinished_end`, where readers ignore them. A retry can have other bounds,
 --   so each batch in that range visits all `unfinished_clients`, and removes what it would not have added itself.
+-- * An overflow (contracts/overflow.py) grows before its messages are deleted, and is settled after all clients.
 -- * While `seen` is rewritten, readers use its copy in `repeats`.
 --
--- KEYS: position, seen, a key that does not exist, then for each client its messages, received marks and expiries.
---       All share one hash tag.
+-- KEYS: position, seen, a key that does not exist, the set of overflowing clients, then for each client its messages,
+--       received marks, expiries and overflow. All share one hash tag.
 -- ARGV: where the batch begins and ends (next offsets, '-' for none), the deduplication state at its beginning, marks,
 --       the `unfinished_clients` that KEYS include ('' for none), all clients in KEYS (JSON),
 --       now (ms), TTL of keys (ms), limit of messages, the time before which an expiry is soon (ms),
 --       whether any message is added (1 or 0);
---       then for each client: cleared ('-' for none), and three counted lists: deleted, received, added, where
+--       then for each client: its id, what marks a shared message's headers ('-' for nothing), the last offset (-1 for
+--       none) and the total of a `dropped` event, whether to count what is cleared (1 or 0), cleared ('-' for none),
+--       and three counted lists: deleted, received, added, where
 --       an added message takes four values: offset, expiry (ms, '-' for none), headers, value;
 --       then (client id, line) for each line of seen.
--- Returns: 'written', unexpired and expired messages dropped, commands issued; or 'stale' and the stored position;
+-- Returns: 'written', messages dropped, expired and discarded, commands issued; or 'stale' and the stored position;
 --          or 'unfinished' and the clients to include;
 --          or 'unindexed' if an earlier release has stored messages without their expiries.
 
@@ -34,7 +37,7 @@ end
 
 local begins, ends, repeats, marks, included, clients = take(), take(), take(), take(), take(), take()
 local now, ttl, limit, soon, adds = take(), take(), tonumber(take()), take(), take() == '1'
-local position, seen, nothing = KEYS[1], KEYS[2], KEYS[3]
+local position, seen, nothing, overflowing = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
 local stored = call('HMGET', position, 'next', 'indexed', 'unfinished_end', 'unfinished_clients')
 local stands = stored[1] or '-'
 if stands ~= begins then
@@ -89,10 +92,70 @@ local function remove_leftovers(messages, received, expiries, kept)
   end
 end
 
-local dropped, expired = 0, 0
+local dropped, expired, discarded = 0, 0, 0
+local has_overflows = call('EXISTS', overflowing) == 1
+local to_settle = {}
+
+local function load_overflow(queue)
+  local fields = has_overflows and call('HMGET', queue.overflow_key, 'first', 'last', 'total', 'unsettled', 'shared_from')
+  if fields and fields[1] then
+    queue.overflow = {
+      first = tonumber(fields[1]), last = tonumber(fields[2]), total = tonumber(fields[3]),
+      unsettled = tonumber(fields[4]), shared_from = tonumber(fields[5]),
+    }
+  end
+end
+
+local function store_overflow(queue)
+  local overflow = queue.overflow
+  if not overflow then
+    call('DEL', queue.overflow_key)
+    call('ZREM', overflowing, queue.id)
+    return
+  end
+  call('ZADD', overflowing, 0, queue.id)
+  call('HSET', queue.overflow_key, 'first', overflow.first, 'last', overflow.last, 'total', overflow.total,
+    'unsettled', overflow.unsettled, 'shared_from', overflow.shared_from or '')
+end
+
+-- Takes the acknowledgement of an offset that was neither a message nor a PUBREC marker.
+local function finish_trimmed(queue, offset)
+  local overflow = queue.overflow
+  if overflow and overflow.first <= tonumber(offset) and tonumber(offset) <= overflow.last then
+    queue.finished = queue.finished + 1
+  end
+end
+
+local function settle(queue, last, total)
+  local overflow = queue.overflow
+  local unsettled = math.max(overflow.unsettled - queue.finished, 0)
+  overflow.unsettled, queue.finished = unsettled, 0
+  if last >= overflow.first and total <= overflow.total then
+    overflow.unsettled = math.min(unsettled, overflow.total - total)
+  end
+  dropped = dropped + unsettled - overflow.unsettled
+  if (last == overflow.last and total == overflow.total) or (overflow.unsettled == 0 and not overflow.shared_from) then
+    queue.overflow = nil
+  end
+  store_overflow(queue)
+end
+
+local function add_to_overflow(queue, entries)
+  local overflow = queue.overflow or {first = math.huge, last = 0, total = 0, unsettled = 0}
+  for _, entry in ipairs(entries) do
+    local offset, headers = tonumber(string.sub(entry[1], 1, -3)), entry[2][4]
+    overflow.first, overflow.last = math.min(overflow.first, offset), math.max(overflow.last, offset)
+    if queue.shared_marker ~= '-' and string.find(headers, queue.shared_marker, 1, true) then
+      overflow.shared_from = math.min(overflow.shared_from or offset, offset)
+    end
+  end
+  overflow.total, overflow.unsettled = overflow.total + #entries, overflow.unsettled + #entries
+  queue.overflow = overflow
+  store_overflow(queue)
+end
 
 -- Enforces the limit. The work is proportional to the excess.
-local function trim(messages, expiries)
+local function trim(queue, messages, expiries)
   local excess = call('XLEN', messages) - limit
   while excess > 0 do
     local first = call('ZRANGEBYSCORE', expiries, '-inf', soon, 'WITHSCORES', 'LIMIT', 0, excess)
@@ -100,51 +163,72 @@ local function trim(messages, expiries)
       break
     end
     for index = 1, #first, 2 do
-      local deleted = call('XDEL', messages, first[index]) -- 0 if an earlier release has deleted it
-      excess = excess - deleted
-      if tonumber(first[index + 1]) > tonumber(now) then
-        dropped = dropped + deleted
-      else
-        expired = expired + deleted
+      local id, has_expired = first[index], tonumber(first[index + 1]) <= tonumber(now)
+      local entries = has_expired and {} or call('XRANGE', messages, id, id)
+      if #entries > 0 then
+        add_to_overflow(queue, entries)
       end
+      local deleted = call('XDEL', messages, id) -- 0 if an earlier release has deleted it
+      excess, expired = excess - deleted, expired + (has_expired and deleted or 0)
     end
     call('ZREMRANGEBYRANK', expiries, 0, #first / 2 - 1)
   end
   if excess <= 0 then
     return
   end
+  local oldest = call('XRANGE', messages, '-', '+', 'COUNT', excess)
   if call('EXISTS', expiries) == 1 then
-    for _, entry in ipairs(call('XRANGE', messages, '-', '+', 'COUNT', excess)) do
+    for _, entry in ipairs(oldest) do
       call('ZREM', expiries, entry[1])
     end
   end
-  dropped = dropped + call('XTRIM', messages, 'MAXLEN', limit)
+  add_to_overflow(queue, oldest)
+  call('XTRIM', messages, 'MAXLEN', limit)
 end
 
-for key = 4, #KEYS, 3 do
-  local messages, received, expiries = KEYS[key], KEYS[key + 1], KEYS[key + 2]
-  local cleared, kept = take(), {}
-  if cleared ~= '-' then
-    call('XTRIM', messages, 'MINID', cleared)
-    call('ZREMRANGEBYSCORE', received, '-inf', '(' .. cleared)
-    call('DEL', expiries) -- every message before the position is older than the event
+-- The session's owner returns the shared messages of an overflow to their groups.
+local function clear_overflow(queue)
+  if queue.overflow.shared_from then
+    queue.overflow.unsettled = 0
   end
+  settle(queue, queue.overflow.last, queue.overflow.total)
+end
+
+for key = 5, #KEYS, 4 do
+  local messages, received, expiries = KEYS[key], KEYS[key + 1], KEYS[key + 2]
+  local queue = {overflow_key = KEYS[key + 3], finished = 0}
+  queue.id, queue.shared_marker, queue.last, queue.total = take(), take(), tonumber(take()), tonumber(take())
+  local counts_cleared, cleared, kept = take() == '1', take(), {}
+  load_overflow(queue)
   local expires = call('EXISTS', expiries) == 1
   for _ = 1, tonumber(take()) do
     local offset = take()
-    -- An acknowledged offset is a message or a PUBREC marker. Only a failed attempt leaves both.
-    if call('XDEL', messages, offset .. '-1') == 0 or is_retry then
-      call('ZREM', received, offset)
+    -- An acknowledged offset is a message, a PUBREC marker or trimmed. Only a failed attempt leaves the first two.
+    local was_stored = call('XDEL', messages, offset .. '-1') == 1
+    if (not was_stored or is_retry) and call('ZREM', received, offset) == 0 and not was_stored then
+      finish_trimmed(queue, offset)
     end
     if expires then
       call('ZREM', expiries, offset .. '-1')
     end
   end
+  if cleared ~= '-' then
+    local deleted = call('XTRIM', messages, 'MINID', cleared)
+    discarded = discarded + (counts_cleared and deleted or 0)
+    call('ZREMRANGEBYSCORE', received, '-inf', '(' .. cleared)
+    call('DEL', expiries) -- every message before the position is older than the event
+    expires = false
+    if queue.overflow and queue.overflow.first < tonumber(cleared) then -- or a failed attempt has begun it
+      clear_overflow(queue)
+    end
+  end
   for _ = 1, tonumber(take()) do
     local offset = take()
     kept[offset] = true
-    call('ZADD', received, offset, offset) -- first, so that the exchange is never missing
-    call('XDEL', messages, offset .. '-1')
+    local is_new = call('ZADD', received, offset, offset) == 1 -- first, so that the exchange is never missing
+    if call('XDEL', messages, offset .. '-1') == 0 and is_new then
+      finish_trimmed(queue, offset)
+    end
     if expires then
       call('ZREM', expiries, offset .. '-1')
     end
@@ -162,7 +246,7 @@ for key = 4, #KEYS, 3 do
     remove_leftovers(messages, received, expiries, kept)
   end
   if added > 0 then
-    trim(messages, expiries)
+    trim(queue, messages, expiries)
     call('PEXPIRE', messages, ttl)
     if expires then
       call('PEXPIRE', expiries, ttl)
@@ -170,6 +254,12 @@ for key = 4, #KEYS, 3 do
   elseif call('XLEN', messages) == 0 then
     call('DEL', messages, expiries) -- an emptied stream stays a key, and there may be a million clients
   end
+  if queue.overflow and (queue.finished > 0 or queue.last >= 0) then
+    table.insert(to_settle, queue)
+  end
+end
+for _, queue in ipairs(to_settle) do
+  settle(queue, queue.last, queue.total)
 end
 if dropped > 0 then
   call('HINCRBY', position, 'dropped', dropped)
@@ -182,4 +272,4 @@ for line = at + 1, #ARGV, 2 do
 end
 local remaining = unfinished_end == ends and '' or clients
 call('HSET', position, 'next', ends, 'marks', marks, 'repeats', '', 'unfinished_clients', remaining)
-return {'written', dropped, expired, commands}
+return {'written', dropped, expired, discarded, commands}

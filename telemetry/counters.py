@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 
-_DROPPED = (
+DROPPED = (
     "dropped_publishes",
     "refused_publishes",
     "forbidden_publishes",
@@ -20,7 +20,14 @@ _DROPPED = (
     "dropped_denied",
     "dropped_unsubscribed",
     "dropped_disconnected",
+    "dropped_session_ended",
+    "dropped_retention",
+    "shared_dropped_no_member",
+    "shared_dropped_unreachable",
+    "shared_dropped_sent",
+    "intake_rejected_records",
 )
+"""The counters of messages that were dropped or rejected. No two count the same message."""
 
 
 @dataclass(slots=True)
@@ -123,6 +130,10 @@ class Counters:
     """Messages in a persistent session's log whose subscription has ended."""
     dropped_disconnected: int = 0
     """Deliveries that were still unsent when a connection ended, and that no session keeps."""
+    dropped_session_ended: int = 0
+    """Unacknowledged messages of APPLICATION sessions that have ended. The sink counts those of DEVICEs."""
+    dropped_retention: int = 0
+    """Records of an APPLICATION's Kafka topic that retention had deleted when the client returned."""
     disconnected_slow: int = 0
     """Clients disconnected because their queue of QoS 1 and 2 messages overflowed."""
     uplink_records: int = 0
@@ -150,4 +161,4 @@ class Counters:
 
 def dropped(counters: Mapping[str, int]) -> int:
     """The messages dropped or rejected in either direction."""
-    return sum(counters[name] for name in _DROPPED)
+    return sum(counters.get(name, 0) for name in DROPPED)

@@ -5,6 +5,9 @@ from __future__ import annotations
 import sqlite3
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
+from heapq import merge
+from itertools import groupby
+from operator import itemgetter
 
 import msgspec
 
@@ -13,9 +16,10 @@ from admin.backup.logs import Logs
 from admin.errors import AdminError
 from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PartitionFold, Position
-from contracts.persisted_record import Event, Message
+from contracts.persisted_log import PartitionFold, Position, unfinished_shares
+from contracts.persisted_record import Event, EventKind, Message
 from contracts.shared_record import is_group
+from coordinator.forwarding.backlogs import has_offset
 from coordinator.sessions.releases import stranded
 from stores.port import ClientBacklog, Store
 
@@ -52,9 +56,16 @@ class PersistedQueues:
         wanted = range(cleared, self._stored_to[self._partition(key)])
 
         def records() -> Iterator[tuple[int, bytes, Headers]]:
-            for one in stored.messages:
-                if one.offset in wanted and one.offset not in finished:
-                    yield one.offset, one.value, one.headers
+            shared = stored.trimmed
+            trimmed = self.trimmed(key, range(max(shared.start, wanted.start), min(shared.stop, wanted.stop)))
+            older = merge(
+                ((one.offset, one.value, list(one.headers)) for one in trimmed),
+                ((one.offset, one.value, one.headers) for one in stored.messages),
+                key=itemgetter(0),
+            )
+            for at, copies in groupby(older, itemgetter(0)):
+                if at in wanted and at not in finished:
+                    yield next(copies)
             yield from self._take_tail(key)
 
         def messages() -> Iterator[Message]:
@@ -65,6 +76,24 @@ class PersistedQueues:
                     yield one
 
         return messages(), received
+
+    def trimmed(self, key: str, offsets: range) -> Iterator[Message]:
+        """A member's unfinished shared messages at offsets that the store's limit has trimmed, cleared or not."""
+        if not offsets:
+            return
+        topic, partition = self._logs.topics.persisted, self._partition(key)
+        position = self._positions[partition]
+
+        def records(end: int) -> Iterator[Message | Event]:
+            found = self._logs.queue_records(topic, partition, offsets.start, end)
+            own = (one for one in found if one.client_id == key)
+            return (one for one in own if isinstance(one, Message) or one.kind is not EventKind.CLEARED)
+
+        wanted = unfinished_shares(
+            records(max(position.next_offset if position else 0, offsets.stop)), offsets
+        )
+        messages = (one for one in records(offsets.stop) if isinstance(one, Message))
+        yield from (one for one in messages if has_offset(wanted, one.offset))
 
     def clear(self, key: str) -> None:
         """Keep a queue that was taken from the client's next session."""

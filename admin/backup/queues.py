@@ -45,9 +45,12 @@ class Queues:
             if isinstance(one, StoredSession):
                 yield from self._of_session(one, now_ms)
             elif isinstance(one, Returning):
-                self._application_groups.add(self._returning(one))
+                is_application = one.pending.client_type == APPLICATION
+                (self._application_groups if is_application else self._device_groups).add(
+                    self._returning(one)
+                )
             else:
-                self._device_groups.add(returned_of(one, list(self._persisted.take(one.client_id)[0])))
+                self._device_groups.add(returned_of(one, self._persisted.take(one.client_id)[0]))
                 self._persisted.clear(one.client_id)
 
     def of_groups(self) -> Iterator[Entry]:
@@ -97,7 +100,13 @@ class Queues:
 
     def _returning(self, returning: Returning) -> Iterator[Message]:
         pending, sent = returning.pending, set(returning.pending.sent)
-        for one in self._unfinished(returning.client_id, pending.progress, pending.end):
+        if pending.client_type == APPLICATION:
+            queue = self._unfinished(returning.client_id, pending.progress, pending.end)
+        else:
+            queue = self._persisted.trimmed(
+                returning.client_id, range(pending.progress.floor, pending.end or 0)
+            )
+        for one in queue:
             was_sent = pending.is_sent_unknown or one.offset in sent
             if is_group(one.filter) and (not was_sent or is_below_qos_2(one, pending.below_qos_2)):
                 yield one

@@ -339,7 +339,7 @@ class _Queues:
         return queue
 
     def _event(self, queue: _Queue, kind: EventKind, offsets: Iterable[int]) -> None:
-        value, headers = persisted_record.encode_event(kind, offsets)
+        value, headers = persisted_record.encode_event(kind, offsets, is_counted=False)
         self._logs.append(queue.topic, queue.key, value, list(headers), queue.partition)
 
     def _enqueue(self, queue: _Queue, message: Queued, packet_id: int | None = None) -> None:

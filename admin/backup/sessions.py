@@ -113,7 +113,7 @@ class StoredSession:
 
 @dataclass
 class Returning:
-    """Messages in an APPLICATION's topic that have left its session, and have not reached their groups."""
+    """Messages that have left their session, and have not reached their groups."""
 
     client_id: str
     pending: PendingReturn
@@ -203,7 +203,7 @@ class _Partition:
                 if not isinstance(one, SessionRecord | None)
             ]
             for one in parts:
-                if isinstance(one, PendingReturn) and one.client_type == APPLICATION:
+                if isinstance(one, PendingReturn) and (one.client_type == APPLICATION or one.has_ended):
                     yield Returning(client_id, one)
             if session:
                 yield StoredSession(client_id, session, parts)

@@ -14,6 +14,7 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from admin.cli.cells import plain, point_in_time
+from admin.cluster.drops import Drops
 from admin.cluster.integrations import IntegrationSummary
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
@@ -68,6 +69,7 @@ class Page:
             Text(""),
             self._numbers(overview, router, width),
             _nodes(nodes, width),
+            *map(_drops, overview.drops),
             *_connects(nodes),
             *_spools(nodes),
             *map(_integration, overview.integrations),
@@ -90,7 +92,8 @@ class Page:
         dropped = Text(f"{number(messages.dropped_per_s)} messages/s")
         if messages.dropped_per_s:
             dropped.stylize(_BAD)
-        table.add_row("dropped", dropped, "")
+        in_all = sum(one.count for one in overview.drops)
+        table.add_row("dropped", dropped, f"{number(in_all)} in all" if in_all else "")
         total = "?" if sessions.total is None else number(sessions.total)
         table.add_row(
             "sessions",
@@ -162,6 +165,11 @@ def _nodes(nodes: Sequence[Node], width: int) -> Table:
             cells = [""] * (len(names) - 1) + [f"{_span(node.seen_ms_ago / 1000)} ago"]
         table.add_row(plain(node.node), *([plain(node.role)] if has_roles else []), state, *cells)
     return table
+
+
+def _drops(drops: Drops) -> Text:
+    line = f"{drops.count:,}  {drops.description} ({listed(list(drops.by_name))})"
+    return Text.assemble(("dropped ", "bold"), plain(line))
 
 
 def _connects(nodes: Sequence[Node]) -> Iterator[Text]:

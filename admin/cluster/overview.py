@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from statistics import median
 
+from admin.cluster.drops import Drops, drops_of
 from admin.cluster.integrations import IntegrationSummary, integrations_of
 from admin.cluster.problems import problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, Seen, StateView
 from contracts.session_census import Census
-from contracts.state_record import FailingCheck, Rates, RouterState
+from contracts.state_record import FailingCheck, Rates, RouterState, SinkState
 
 UNKNOWN = "unknown"
 """The router's state before any has reported."""
@@ -87,6 +88,7 @@ class Overview:
     """Insecure settings, which do not affect health."""
     routers: list[RouterInstance] = field(default_factory=list)
     integrations: list[IntegrationSummary] = field(default_factory=list)
+    drops: list[Drops] = field(default_factory=list)
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -105,10 +107,12 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
     }
     router = summary(view)
     connected = sum(state.connections for state in living)
+    jobs: list[tuple[RouterState | SinkState, Seen]] = [*view.routers(), *view.sinks()]
+    of_jobs = [Rates(dropped_per_s=state.dropped_per_s) for state, seen in jobs if seen.liveness == ALIVE]
     outage = [f"{trouble[0].upper()}{trouble[1:]}."] if trouble else []
     return Overview(
         at_ms=round(1000 * view.wall_clock()),
-        messages=total([state.messages for state in living]),
+        messages=total([*(state.messages for state in living), *of_jobs]),
         sessions=Sessions(
             connected,
             # The two counts are sampled at different times, but every connected client has a session.
@@ -124,6 +128,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         routers=routers_of(view),
         sinks=sinks_of(view),
         integrations=integrations_of(view),
+        drops=drops_of(view),
         security_warnings=[problem.text for problem in security_problems(view)],
     )
 

@@ -19,3 +19,5 @@ class OpenApplicationTopic(Query[ApplicationTopicOpened], frozen=True):
     client_id: ClientId
     is_new: bool
     """Whether it is likely to be missing."""
+    floor: int | None = None
+    """Where a resumed session continues, so that the coordinator can count what retention has deleted."""

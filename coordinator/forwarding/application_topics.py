@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
@@ -12,6 +13,7 @@ from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
 from sluicemq.kafka.errors import KafkaIOError
+from telemetry.counters import Counters
 
 _BATCH = 500  # topics in one request
 _EXISTING = 1.0  # seconds before a topic without an end offset is suspected to be deleted
@@ -21,9 +23,15 @@ class ApplicationTopics:
     """Answers `OpenApplicationTopic`."""
 
     def __init__(
-        self, services: Services, kafka: Kafka, topics: KafkaTopics, properties: Mapping[str, str]
+        self,
+        services: Services,
+        kafka: Kafka,
+        topics: KafkaTopics,
+        properties: Mapping[str, str],
+        counters: Counters,
     ) -> None:
         self._kafka, self._topics, self._properties = kafka, topics, properties
+        self._counters = counters
         self._waiting: list[tuple[OpenApplicationTopic, Answer]] = []
         self._task: asyncio.Task[None] | None = None
         services.on_query(OpenApplicationTopic, self._enqueue)
@@ -51,6 +59,16 @@ class ApplicationTopics:
             else:
                 for query, answer in batch:
                     answer(ApplicationTopicOpened(ends[query.client_id]))
+                floors = {one.client_id: one.floor for one, _ in batch if one.floor is not None}
+                if behind := {name: floor for name, floor in floors.items() if floor < ends[name]}:
+                    with suppress(KafkaException, KafkaIOError):
+                        self._counters.dropped_retention += await asyncio.to_thread(self._deleted, behind)
+
+    def _deleted(self, floors: Mapping[str, int]) -> int:
+        """How many records retention has deleted before these clients have read them."""
+        by_topic = {(self._topics.application(client_id), 0): floor for client_id, floor in floors.items()}
+        starts = Offsets(self._kafka, timeout=_EXISTING).starts_of(by_topic)
+        return sum(max(start - by_topic[partition], 0) for partition, start in starts.items())
 
     def _ends(self, clients: Collection[str], new: Collection[str]) -> dict[str, int]:
         self._create(new)

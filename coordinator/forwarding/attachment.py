@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from array import array
 from collections import OrderedDict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from heapq import merge
 
 from msgspec.msgpack import encode
 
@@ -11,6 +13,7 @@ from contracts.client_offsets import advance_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
 from contracts.persisted_log import PendingBacklog
 from contracts.persisted_record import Event, EventKind, Message
+from coordinator.forwarding.backlogs import has_offset
 
 _ENCODING_BYTES = 120  # per message: field names and the fields besides value and headers
 _OFFSET_BYTES = 10
@@ -38,6 +41,14 @@ class Attachment:
         self._bytes = self._held_bytes = self._message_credit = self._byte_credit = self._cleared = 0
         self._summary: BacklogSummary | None = None
         self._is_following = False
+        self._logged_backlog: Sequence[int] = ()
+        self._logged_end = 0
+        """A backlog that is read from the log: its offsets, and where it ends."""
+
+    @property
+    def is_resumed(self) -> bool:
+        """Whether its connection has had an earlier attachment."""
+        return self._backlog_end is not None
 
     @property
     def can_send(self) -> bool:
@@ -55,19 +66,34 @@ class Attachment:
         """Set live records aside from now on, while the caller reads everything before them."""
         self._held, self._held_bytes = [], 0
 
-    def loaded(self, backlog: PendingBacklog[Message], end: int, deduplication: dict[int, int]) -> None:
-        """Take the backlog and the deduplication state as of offset `end`, which may be ahead of the live records."""
+    def loaded(
+        self,
+        backlog: PendingBacklog[Message],
+        end: int,
+        deduplication: dict[int, int],
+        trimmed: Sequence[int] = (),
+    ) -> None:
+        """Take the backlog and the deduplication state as of offset `end`, which may be ahead of the live records.
+
+        `trimmed` has the ascending offsets of further messages of the backlog, which only the log has.
+        """
         if self._backlog_end is None:
             self._deduplication = dict(deduplication)
-        else:  # the store may have dropped later messages
+        else:  # the store may have trimmed later messages
             end, self._held = self._backlog_end, None
-        wanted = range(self.next_offset, end)
+        wanted = range(max(self.next_offset, self._cleared), end)
         backlog.cleared(self._cleared)
-        self._queue = OrderedDict((at, (one, None)) for at, one in backlog.pending.items() if at in wanted)
-        self._bytes = sum(len(message.value) for message, _ in self._queue.values())
+        stored = {at: one for at, one in backlog.pending.items() if at in wanted}
         received = sorted(at for at in backlog.received_offsets if at in wanted)
-        self._summary = BacklogSummary(max(self._queue, default=-1), received, end, deduplication)
-        self.replay((), end, is_last=True)
+        if logged := array("q", (at for at in trimmed if at in wanted)):
+            # There may be any number, so it catches up from the first. The log has the stored ones too.
+            self._logged_backlog, self._logged_end = array("q", merge(logged, stored)), end
+            self.next_offset, last, self._held = self._logged_backlog[0], self._logged_backlog[-1], None
+        else:
+            self._queue = OrderedDict((at, (one, None)) for at, one in stored.items())
+            self._bytes, last = sum(len(one.value) for one in stored.values()), max(stored, default=-1)
+            self.replay((), end, is_last=True)
+        self._summary = BacklogSummary(last, received, end, deduplication)
         self.is_reading = False
 
     def replay(self, records: Iterable[Message | Event], end: int, *, is_last: bool) -> None:
@@ -98,7 +124,7 @@ class Attachment:
             size = self._bytes + len(record.value)
             if self._queue and (len(self._queue) >= self.max_messages or size > self._max_bytes):
                 self._is_following, self.next_offset = False, record.offset
-            elif advance_offsets(self._deduplication, record) and record.offset >= self._cleared:
+            elif self._is_wanted(record) and record.offset >= self._cleared:
                 self._queue[record.offset] = record, at_ms
                 self._bytes = size
         # Even without credit: the page's source offsets keep a later subscription from getting this message.
@@ -125,6 +151,11 @@ class Attachment:
             room -= _OFFSET_BYTES * len(summary.deduplication)
         behind = next(iter(self._queue), None if self._is_following else self.next_offset)
         return Delivery(self._id, messages, summary, self._cleared, behind), room
+
+    def _is_wanted(self, message: Message) -> bool:
+        if message.offset < self._logged_end:
+            return has_offset(self._logged_backlog, message.offset)
+        return advance_offsets(self._deduplication, message)
 
     def _apply(self, event: Event) -> bool:
         # A late `received` of an earlier connection is ignored: the client got no PUBREL there, so it expects the

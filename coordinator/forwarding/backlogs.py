@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Collection, Iterable, Iterator
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PendingBacklog
-from contracts.persisted_record import Event, Message, encode_key
+from contracts.persisted_log import PendingBacklog, unfinished_shares
+from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
 from sluicemq.formats.errors import RecordError
 from stores.port import ClientBacklog, Store
@@ -36,6 +38,21 @@ def fold_backlog(
     return backlog
 
 
+def has_offset(offsets: Sequence[int], offset: int) -> bool:
+    """Whether an offset is among ascending ones."""
+    index = bisect_left(offsets, offset)
+    return index < len(offsets) and offsets[index] == offset
+
+
+class Queue(NamedTuple):
+    """What is queued under a key."""
+
+    messages: list[Message]
+    """In offset order."""
+    trimmed: range
+    """Where the log can have further shared messages of a member, which the store's limit has trimmed."""
+
+
 class Backlogs:
     """Blocking reads, for a share group's parked messages and for those that a member returns."""
 
@@ -43,37 +60,39 @@ class Backlogs:
         self._store, self._ranges, self._partitions = store, ranges, partitions
         self._lock = threading.Lock()
 
-    def read(self, key: str) -> list[Message]:
-        """The queued messages in offset order. Waits for the transactions that are open now.
+    def read(self, key: str) -> Queue:
+        """The queued messages. Waits for the transactions that are open now.
 
         Raises:
             KafkaException: Kafka does not answer, or the read was cancelled.
             StoreUnavailableError: The store does not answer.
         """
-        partition = partition_of(encode_key(key), self._partitions)
+        partition = self._partition(key)
         with self._lock:
             end = self._ranges.end(partition)
             stored = self._store.backlog(partition, key)
             later = self._ranges.read(partition, {key: stored.position}, end)[key].records
-        return list(fold_backlog(key, stored, later).pending.values())
+        trimmed = range(0) if any(map(_is_cleared, later)) else stored.trimmed
+        return Queue(list(fold_backlog(key, stored, later).pending.values()), trimmed)
+
+    def unfinished(self, key: str, trimmed: range, *, has_ended: bool = False) -> Sequence[int]:
+        """The offsets of the shared messages in a `Queue.trimmed`; raises `KafkaException`.
+
+        With `has_ended`, they include those that the end of the session has cleared.
+        """
+        records = self.since(key, trimmed.start) if trimmed else ()
+        return unfinished_shares((one for one in records if not (has_ended and _is_cleared(one))), trimmed)
 
     def since(self, key: str, start: int) -> Iterator[Message | Event]:
         """The log's records from an offset on, with duplicates; raises `KafkaException`."""
-        partition = partition_of(encode_key(key), self._partitions)
-        end = self._ranges.end(partition)
-        while start < end:
-            found, start = self._ranges.scan(partition, [key], range(max(start, 0), end), end - start)
-            yield from found.get(key, ())
+        return self._ranges.follow(self._partition(key), key, start)
 
-    def logged(self, key: str, offsets: Collection[int]) -> dict[int, Message]:
-        """The messages that the log still has at these offsets, queued or not; raises `KafkaException`."""
-        found, last = {}, max(offsets, default=0)
-        for record in self.since(key, min(offsets)) if offsets else ():
-            if isinstance(record, Message) and record.offset in offsets:
-                found[record.offset] = record
-            if record.offset >= last:
-                break
-        return found
+    def logged(self, key: str, offsets: Sequence[int]) -> Iterator[Message]:
+        """The messages that the log still has at ascending offsets, queued or not; raises `KafkaException`."""
+        records = (
+            self._ranges.follow(self._partition(key), key, offsets[0], offsets[-1] + 1) if offsets else ()
+        )
+        return (one for one in records if isinstance(one, Message) and has_offset(offsets, one.offset))
 
     def cancel(self) -> None:
         """Make the current read and all later ones fail."""
@@ -82,3 +101,10 @@ class Backlogs:
     def close(self) -> None:
         """Disconnect. No read may be in progress."""
         self._ranges.stop()
+
+    def _partition(self, key: str) -> int:
+        return partition_of(encode_key(key), self._partitions)
+
+
+def _is_cleared(record: Message | Event) -> bool:
+    return isinstance(record, Event) and record.kind is EventKind.CLEARED

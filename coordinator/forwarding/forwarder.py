@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -15,9 +16,10 @@ from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
-from kafkaio import Message, TopicPartition
+from kafkaio import KafkaException, Message, TopicPartition
 from kafkaio.batches import Batch, offset_of
 from kafkaio.reader import Change, LogReader
+from sluicemq.formats.headers import Headers
 from sluicemq.kafka.errors import OffsetsRewoundError
 from stores.port import Store
 
@@ -48,7 +50,7 @@ class Forwarder:
 
     def __init__(self, context: CoordinatorContext, store: Store, outlets: Outlets) -> None:
         self._topic, self._counters = context.topics.persisted, context.counters
-        self._store, self._outlets = store, outlets
+        self._store, self._outlets, self._appender = store, outlets, context.appender
         self._loop = asyncio.get_running_loop()
         self._ranges = OffsetRangeReader(context.kafka, self._topic)
         self._reader = LogReader(
@@ -94,8 +96,12 @@ class Forwarder:
                 owned.partition.tick(now)
 
     def _take_over(self, number: int, tenure: OwnershipTerm) -> None:
+        def append(key: bytes, value: bytes, headers: Headers) -> None:
+            with suppress(BufferError, KafkaException):
+                self._appender.append(self._topic, value, key, headers, lambda *_: None, number)
+
         cursor = PersistedLogCursor(number, tenure.start, self._counters)
-        partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end)
+        partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end, append)
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
         self._owned[number] = _Owned(tenure, partition, version)
         for listener in self._listeners:

@@ -14,6 +14,7 @@ from coordinator.forwarding.catch_up import CatchUp
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.loading import BacklogLoader
 from coordinator.forwarding.outlets import Outlets
+from coordinator.forwarding.overflows import Append, Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.stream import Stream
 from kafkaio import Message as KafkaMessage
@@ -32,17 +33,24 @@ class ForwardedPartition:
     """Runs in the event loop. Everything it sends follows from the log, so two may overlap without fencing."""
 
     def __init__(
-        self, cursor: PersistedLogCursor, store: Store, ranges: OffsetRangeReader, outlets: Outlets, end: int
+        self,
+        cursor: PersistedLogCursor,
+        store: Store,
+        ranges: OffsetRangeReader,
+        outlets: Outlets,
+        end: int,
+        append: Append,
     ) -> None:
         """`end` is the partition's end at the takeover; no page reports an earlier position."""
         self.cursor = cursor
         self._outlets, self._takeover_end = outlets, end
-        self._loader = BacklogLoader(cursor, store, ranges, self._loaded)
         self._catch_up = CatchUp(cursor, ranges, self._loaded)
         self._loop = asyncio.get_running_loop()
         self._streams: dict[tuple[str, str], Stream] = {}
         # A client can have several: a late request of a superseded edge must not displace the current one.
         self._clients: dict[str, dict[Attachment, Stream]] = {}
+        self._overflows = Overflows(cursor.partition, store, ranges, self._clients, append)
+        self._loader = BacklogLoader(cursor, store, ranges, self._loaded, self._overflows.drop)
         self._due: set[Stream] = set()
         self._timer: asyncio.TimerHandle | None = None
         self._paused_until = 0.0
@@ -51,6 +59,7 @@ class ForwardedPartition:
         """End all streams. Their next heartbeats reach the next forwarder."""
         self._loader.stop()
         self._catch_up.stop()
+        self._overflows.stop()
         for stream in list(self._streams.values()):
             self._close_stream(stream)
 
@@ -87,7 +96,8 @@ class ForwardedPartition:
         self._flush_soon()
 
     def tick(self, now: float) -> None:
-        """End the streams of lost nodes, and probe idle ones."""
+        """Settle overflows, end the streams of lost nodes, and probe idle ones."""
+        self._overflows.tick(now)
         for stream in list(self._streams.values()):
             if now - stream.heard_at > STREAM_TIMEOUT:
                 self._close_stream(stream)

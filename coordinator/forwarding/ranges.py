@@ -1,14 +1,15 @@
-"""Blocking reads of `tbmq.msg.persisted` behind a forwarder's cursor."""
+"""Reads of `tbmq.msg.persisted` behind a forwarder's cursor."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import asyncio
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 from typing import NamedTuple
 
 from contracts.client_offsets import client_offsets
-from contracts.persisted_log import Position, Repeats
+from contracts.persisted_log import Position, Repeats, unfinished_shares
 from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.cursor import decode_record
 from kafkaio import Kafka
@@ -19,6 +20,7 @@ from kafkaio.ranges import RangeReader
 from sluicemq.formats.errors import RecordError
 
 _SCAN_BYTES = 16 << 20  # bounds the memory and the duration of one scan
+_FOLLOWED = 5_000  # records that are decoded before the caller can stop
 
 
 class Tail(NamedTuple):
@@ -30,7 +32,7 @@ class Tail(NamedTuple):
 
 
 class OffsetRangeReader:
-    """Serves one read at a time."""
+    """Its plain methods block, and any thread may call them."""
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
         self._topic = topic
@@ -40,6 +42,7 @@ class OffsetRangeReader:
         self._offsets = Offsets(kafka, committed=False, is_cancelled=self._stopping.is_set)
         self.thread = ThreadPoolExecutor(1, "persisted-ranges")
         """For calls from the event loop."""
+        self._slow_thread = ThreadPoolExecutor(1, "persisted-overflows")
 
     def end(self, partition: int) -> int:
         """A partition's high watermark; raises `KafkaException`."""
@@ -86,14 +89,35 @@ class OffsetRangeReader:
                 return found, offset_of(message) + 1
         return found, offsets.stop
 
+    def follow(
+        self, partition: int, key: str, start: int, end: int | None = None
+    ) -> Iterator[Message | Event]:
+        """One client's records, with duplicates, by default up to the log's end; raises `KafkaException`."""
+        end = self.end(partition) if end is None else end
+        while start < end:
+            found, start = self.scan(partition, [key], range(max(start, 0), end), _FOLLOWED)
+            yield from found.get(key, ())
+
+    async def unfinished_shares(
+        self, partition: int, key: str, offsets: range, end: int | None = None
+    ) -> Sequence[int]:
+        """Where a member has shared messages to get within `offsets`, as of `end`; raises `KafkaException`.
+
+        It has its own thread, so that a long read holds up no other client's backlog (I10).
+        """
+        records = self.follow(partition, key, offsets.start, end)
+        loop = asyncio.get_running_loop()
+        return await loop.run_in_executor(self._slow_thread, unfinished_shares, records, offsets)
+
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""
         self._stopping.set()
 
     def stop(self) -> None:
-        """End the thread."""
+        """End the threads."""
         self._stopping.set()
-        self.thread.shutdown(wait=True, cancel_futures=True)
+        for thread in (self.thread, self._slow_thread):
+            thread.shutdown(wait=True, cancel_futures=True)
 
 
 def _collect(records: dict[int, Message | Event], record: Message | Event) -> None:

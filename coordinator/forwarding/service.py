@@ -52,7 +52,7 @@ class ForwardingService:
             self._role = ForwarderRole(context, self._store, self._forwarder)
         self._relay = Relay(services, topics.of_attachments(self._partitions), self._writer, self._forwarder)
         self._application_topics = ApplicationTopics(
-            services, context.kafka, topics, context.application_properties
+            services, context.kafka, topics, context.application_properties, context.counters
         )
 
     @property

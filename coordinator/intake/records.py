@@ -143,10 +143,8 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
             author = node if value is None else subscription_record.decode(key, value).node
         case Log.ACKNOWLEDGEMENTS | Log.DISCARDS:
             found = persisted_record.decode(0, key, value, headers)
-            if (
-                not isinstance(found, persisted_record.Event)
-                or found.kind is persisted_record.EventKind.CLEARED
-            ):
+            kinds = persisted_record.EventKind.ACKED, persisted_record.EventKind.RECEIVED
+            if not isinstance(found, persisted_record.Event) or found.kind not in kinds:
                 raise RecordError("not an acknowledgement")
         case Log.RETURNED_SHARES:
             decode_route(headers)

@@ -67,6 +67,11 @@ class Release:
     sent: tuple[int, ...] | None
     """Offsets of unacknowledged deliveries; None if unknown."""
 
+    @property
+    def below_qos_2(self) -> tuple[str, ...]:
+        """The groups that the client had subscribed to at QoS 0 or 1."""
+        return tuple(one.filter for one in self.subscriptions if one.qos < 2)
+
 
 @dataclass(frozen=True, slots=True)
 class Return:
@@ -75,9 +80,11 @@ class Return:
     client_id: str
     client_type: str
     messages: Sequence[Message]
-    dropped_sent: int = 0
+    dropped_sent: Sequence[Message] = ()
+    """Those that cannot return, because they may have been sent at QoS 2. A DEVICE's are completed too."""
     dropped_without_topic: int = 0
-    """How many others cannot return, for the counters."""
+    discarded: int = 0
+    """For the counters: those whose group has no Kafka topic, and an ended APPLICATION's other messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,6 +141,8 @@ class Clear:
     """A `cleared` event in `tbmq.msg.persisted`, which discards the client's queue."""
 
     client_id: str
+    is_leftovers: bool = False
+    """Whether its messages arrived after the session's end, so that they are no loss."""
 
 
 @dataclass(frozen=True, slots=True)

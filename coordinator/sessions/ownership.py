@@ -388,7 +388,8 @@ class Ownership:
             *self.presence.due(now_ms, most, MOST_WILL_BYTES),
         ]
         leftovers = ((one, self._sessions.get(one)) for one in self._leftovers.due(now_ms, most))
-        effects += (Clear(one) for one, session in leftovers if session is None or not session.is_persistent)
+        unused = (one for one, session in leftovers if session is None or not session.is_persistent)
+        effects += (Clear(one, is_leftovers=True) for one in unused)
         room = MOST_WILL_BYTES
         while self._expiries and self._expiries[0][0] <= now_ms and most > 0 and room > 0:
             if len(effects) >= MOST_EFFECTS:

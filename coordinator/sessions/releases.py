@@ -5,7 +5,7 @@ A QoS 2 message that was sent never goes to another member [MQTT-4.8.2-5]; a QoS
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 from contracts import publish_record
 from contracts.persisted_record import Event, EventKind, Message
@@ -23,8 +23,10 @@ class Releases:
         """`backlogs` is None without a session store."""
         self._backlogs = backlogs
 
-    def returns(self, effects: Sequence[Effect]) -> list[Return]:
+    def returns(self, effects: Sequence[Effect], trimmed: Callable[[Release, range], None]) -> list[Return]:
         """All that one transaction returns, each message once. The sessions' tombstones must be durable.
+
+        `trimmed` is told of a queue's messages that only the log has. There may be too many for one transaction.
 
         Raises:
             KafkaException, StoreUnavailableError, StaleStateError: A queue cannot be read.
@@ -46,9 +48,13 @@ class Releases:
         cleared = {one.client_id for one in effects if isinstance(one, Clear | Release)}
         for effect in effects:
             if isinstance(effect, Release):
-                queued = unseen(backlogs.read(effect.client_id))
-                returned = list(returned_of(effect, queued))
-                returns.append(Return(effect.client_id, DEVICE, returned, len(queued) - len(returned)))
+                queue = backlogs.read(effect.client_id)
+                queued = unseen(queue.messages)
+                returned = {one.offset: one for one in returned_of(effect, queued)}
+                sent = [one for one in queued if one.offset not in returned]
+                returns.append(Return(effect.client_id, DEVICE, list(returned.values()), sent))
+                if queue.trimmed:
+                    trimmed(effect, queue.trimmed)
             elif isinstance(effect, Recover) and effect.offsets:
                 records = backlogs.since(effect.client_id, min(effect.offsets))
                 has_queue = effect.has_queue and effect.client_id not in cleared
@@ -57,9 +63,9 @@ class Releases:
         return returns
 
 
-def returned_of(release: Release, queued: list[Message]) -> Iterator[Message]:
+def returned_of(release: Release, queued: Iterable[Message]) -> Iterator[Message]:
     """The queued messages that other members may receive."""
-    below_2, sent = {one.filter for one in release.subscriptions if one.qos < 2}, set(release.sent or ())
+    below_2, sent = release.below_qos_2, set(release.sent or ())
     for message in queued:
         was_sent = release.sent is None or message.offset in sent
         if is_group(message.filter) and (not was_sent or is_below_qos_2(message, below_2)):
@@ -86,7 +92,7 @@ def stranded(
                 unfinished[record.offset] = record
         elif record.kind is EventKind.CLEARED:
             cleared = record.offset
-        else:
+        elif record.kind is not EventKind.DROPPED:
             for offset in record.offsets:
                 unfinished.pop(offset, None)
     return [one for one in unfinished.values() if one.offset < cleared or not has_queue]

@@ -6,6 +6,7 @@ import logging
 import time
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from contracts import (
     command_answer,
@@ -93,7 +94,7 @@ class Transactions:
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
         sent = [response for response in responses if response[0].name not in unavailable]
         # After the tombstones, so that no dispatcher chooses these members any more (shares/commits.py).
-        returns = self._releases.returns(effects)
+        returns = self._releases.returns(effects, partial(_return_later, decided))
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
         began_at = time.monotonic()
@@ -133,7 +134,8 @@ class Transactions:
         for returned in returns:
             counters = self._context.counters
             counters.shared_returned += len(returned.messages)
-            counters.drop_shared(sent=returned.dropped_sent, unreachable=returned.dropped_without_topic)
+            counters.drop_shared(sent=len(returned.dropped_sent), unreachable=returned.dropped_without_topic)
+            counters.dropped_session_ended += returned.discarded
 
     def _offset(self, owned: OwnedPartition) -> TopicPartition:
         census = session_census.encode(owned.ownership.census)
@@ -148,18 +150,22 @@ class Transactions:
             return
         for message in messages:
             transaction.produce(topics.shares, message.value, message.filter.encode(), message.headers)
-        # Also before a `cleared`, so that a later `Recover` can tell which messages have returned.
-        for start in range(0, len(messages), _ACKED):
-            offsets = (one.offset for one in messages[start : start + _ACKED])
+        # Also before a `cleared`, so that the sink does not count them, and a `Recover` does not return them again.
+        finished = [one.offset for one in (*messages, *returned.dropped_sent)]
+        for start in range(0, len(finished), _ACKED):
+            offsets = finished[start : start + _ACKED]
             value, event = persisted_record.encode_event(EventKind.ACKED, offsets)
             transaction.produce(
                 topics.persisted, value, persisted_record.encode_key(returned.client_id), event
             )
 
-    def _clear(self, transaction: Transaction, client_id: str) -> None:
+    def _clear(self, transaction: Transaction, effect: Clear | Release) -> None:
         """Outside the transaction, a stalled owner's event could discard the queue of a later session (I6)."""
-        value, headers = persisted_record.encode_event(EventKind.CLEARED)
-        transaction.produce(self._topics.persisted, value, persisted_record.encode_key(client_id), headers)
+        is_leftovers = isinstance(effect, Clear) and effect.is_leftovers
+        value, headers = persisted_record.encode_event(EventKind.CLEARED, is_counted=not is_leftovers)
+        transaction.produce(
+            self._topics.persisted, value, persisted_record.encode_key(effect.client_id), headers
+        )
 
     def _store(self, transaction: Transaction, partition: int, effect: Effect) -> None:
         if isinstance(effect, Store):
@@ -167,7 +173,7 @@ class Transactions:
             headers = session_record.headers_of(effect.record)
             transaction.produce(self._topics.sessions, value, effect.key, headers, partition)
         elif isinstance(effect, Clear | Release):
-            self._clear(transaction, effect.client_id)
+            self._clear(transaction, effect)
         elif isinstance(effect, StoreRemoval):
             value = None if effect.due_at_ms is None else removal_record.encode(effect.due_at_ms)
             key = effect.client_id.encode()
@@ -197,6 +203,12 @@ class Transactions:
             log.warning("Dropped a response for the unavailable Kafka topic %s: %s", topic, error)
             if isinstance(error, KafkaException) and error.args[0].code() == KafkaError._FATAL:
                 self._deferred = None
+
+
+def _return_later(decided: Decided, release: Release, trimmed: range) -> None:
+    for owned, effects in decided:
+        if release in effects:
+            effects.append(owned.ownership.returns.device_ended(release, trimmed))
 
 
 def parts_of(answer: SessionAnswer) -> list[SessionAnswer]:

@@ -210,7 +210,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         for name in sorted(partition.due & partition.dispatch.parked):
             members = self._view.groups.members(name)
             if is_abandoned(members):
-                count = len(backlogs.read(name))
+                count = len(backlogs.read(name).messages)
                 self._commit_given(partition, partition.dispatch.give(name, [], None, True), batch)
                 self._context.counters.drop_shared(no_member=count)
             elif receiver(members) is not None:
@@ -219,8 +219,8 @@ class Dispatcher(GroupRole[DispatchedPartition]):
 
     def _give(self, partition: DispatchedPartition, name: str, backlogs: Backlogs, batch: _Batch) -> None:
         dispatch = partition.dispatch
-        parked = [(m.offset, SharedMessage(name, 2, m.value, m.headers)) for m in backlogs.read(name)]
-        portions = portions_of(parked)
+        parked = backlogs.read(name).messages
+        portions = portions_of((one.offset, SharedMessage(name, 2, one.value, one.headers)) for one in parked)
         for number, portion in enumerate(portions, 1):
             while True:
                 to = receiver(self._view.groups.members(name), self._reachable([name]))

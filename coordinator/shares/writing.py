@@ -102,5 +102,6 @@ class Records:
             writer.produce(topics.session_requests, value, write.client_id.encode(), [], -1, on_delivery)
         else:
             kind = EventKind.CLEARED if write.offsets is None else EventKind.ACKED
-            value, event = persisted_record.encode_event(kind, write.offsets or ())
+            # The dispatcher counts the messages of an abandoned group itself.
+            value, event = persisted_record.encode_event(kind, write.offsets or (), is_counted=False)
             writer.produce(topics.persisted, value, persisted_record.encode_key(write.group), event)

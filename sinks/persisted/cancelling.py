@@ -7,6 +7,7 @@ only at their end, so the fold must never be written in between.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import TypeGuard
 
 import numpy as np
 import pyarrow as pa  # type: ignore[import-untyped]
@@ -56,10 +57,14 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
     kept = np.unique(np.concatenate((np.flatnonzero(is_other), messages.rows[~is_cancelled], open_rows)))
     begins, ends = (np.searchsorted(open_rows, kept, side).tolist() for side in ("left", "right"))
     records = [
-        replace(record, offsets=tuple(open_offsets[begin:end])) if isinstance(record, Event) else record
+        replace(record, offsets=tuple(open_offsets[begin:end])) if _has_mentions(record) else record
         for record, begin, end in zip(read_records(rows.take(kept)), begins, ends, strict=True)
     ]
     return Remainder(records, int(is_cancelled.sum()), int((is_cancelled & is_repeat).sum()))
+
+
+def _has_mentions(record: Message | Event | Skipped) -> TypeGuard[Event]:
+    return isinstance(record, Event) and record.kind in (EventKind.ACKED, EventKind.RECEIVED)
 
 
 def _everything(rows: pa.RecordBatch) -> Remainder:
@@ -70,10 +75,7 @@ def _interferes(others: pa.RecordBatch, fold: PartitionFold, first: int) -> bool
     """Whether something that the columns do not show concerns their messages. Only a foreign writer causes that."""
     return any(
         max(changes.received) >= first for changes in fold.clients.values() if changes.received
-    ) or any(
-        isinstance(record, Message) or (isinstance(record, Event) and record.kind is not EventKind.CLEARED)
-        for record in read_records(others)
-    )
+    ) or any(isinstance(record, Message) or _has_mentions(record) for record in read_records(others))
 
 
 def _deduplicate(messages: Messages, before: Repeats) -> tuple[Flags, Flags]:

@@ -133,14 +133,16 @@ class _Folding:
         if fold.next_offset == (self.next_offset or 0):
             return
         batch = fold.batch()
-        counters, expired = self._counters, self._store.expired
+        counters, expired, discarded = self._counters, self._store.expired, self._store.discarded
         with self._counting_operations():
             counters.dropped += self._store.write(self._partition, batch)
         self.next_offset = batch.position.next_offset
         counters.expired += self._store.expired - expired
+        counters.discarded += self._store.discarded - discarded
         counters.repeats += fold.repeated
         for changes in batch.clients.values():
             counters.stored += len(changes.added)
+            counters.discarded += len(changes.discarded)
             counters.deleted += len(changes.deleted) + len(changes.received)
         self._fold = PartitionFold(batch.position)
 

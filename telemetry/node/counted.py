@@ -127,6 +127,8 @@ COUNTED = (
             "denied": "dropped_denied",
             "unsubscribed": "dropped_unsubscribed",
             "disconnected": "dropped_disconnected",
+            "session_ended": "dropped_session_ended",
+            "retention": "dropped_retention",
         },
         "reason",
     ),

@@ -47,6 +47,8 @@ def logs(draw: st.DrawFn) -> list[Record]:
             named = (
                 draw(st.lists(st.sampled_from(earlier), max_size=4)) if kind is not EventKind.CLEARED else []
             )
+            if kind is EventKind.DROPPED:
+                named = [earlier[-1], len(earlier)]
             records.append(Event(offset, client_id, kind, tuple(named)))
     return records
 

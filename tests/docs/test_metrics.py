@@ -92,6 +92,17 @@ def test_alerts_use_documented_metrics_and_labels(rule: dict[str, Any]) -> None:
         assert shown <= set(aggregated[1].split(", "))
 
 
+def test_every_count_of_lost_messages_has_an_alert() -> None:
+    alerted = {name for rule in rules() for name in names_in(rule["expr"])}
+    losses = {
+        name
+        for name in known_names()
+        if re.search("_(dropped|discarded|expired|rejected)_(records_)?total", name)
+    }
+    not_acknowledged = {f"sluicemq_gateway_{name}_dropped_total" for name in ("connects", "publishes")}
+    assert losses - alerted == not_acknowledged
+
+
 def test_alert_names_are_unique() -> None:
     names = [rule["alert"] for rule in rules()]
     assert len(set(names)) == len(names)

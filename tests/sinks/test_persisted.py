@@ -138,7 +138,8 @@ def test_the_limit_drops_the_oldest(
 ) -> None:
     offsets = log.messages("c", 30)
     limited = StoreSettings(settings.url, settings.prefix, Limits(messages=20))
-    assert store_all(spark, log, limited).progress.total.dropped == 10
+    store_all(spark, log, limited)
+    assert store.backlog(log.partition_of("c"), "c").overflow.unsettled == 10
     assert stored(log, store) == {"c": (offsets[10:], set())}
 
 

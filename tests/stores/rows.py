@@ -44,8 +44,18 @@ def batch_for(store: Store, *records: Message | Event, partition: int = 0) -> Pa
 
 
 def write(store: Store, *records: Message | Event, partition: int = 0) -> int:
-    """Fold and write; how many messages the limit dropped."""
+    """Fold and write; how many messages that has settled as dropped."""
     return store.write(partition, batch_for(store, *records, partition=partition))
+
+
+def drop(store: Store, client_id: str = "a") -> int:
+    """Give up a client's overflow, if any, as a forwarder does; how many messages that drops."""
+    backlog = store.backlog(0, client_id)
+    if backlog.overflow is None:
+        return 0
+    return write(
+        store, Event(backlog.position.next_offset, client_id, EventKind.DROPPED, backlog.overflow.mark)
+    )
 
 
 def offsets(store: Store, client_id: str = "a", partition: int = 0) -> list[int]:

@@ -10,7 +10,7 @@ from alembic.config import Config
 from stores import Limits, open_store
 from stores.expiry import expires_at_ms
 from stores.redis import RedisStore
-from tests.stores.rows import HEADERS, acked, batch_for, cleared, message, offsets, received, write
+from tests.stores.rows import HEADERS, acked, batch_for, cleared, drop, message, offsets, received, write
 from tests.stores.servers import REDIS_CLUSTER
 
 
@@ -27,7 +27,9 @@ def test_short_lived_messages_do_not_displace_a_command(reopen, clock, seconds, 
     burst = [expiring(offset, clock, seconds) for offset in range(1, 251)]
     write(store, *burst[:99])
     clock.now += age
-    assert write(store, *burst[99:110]) + write(store, *burst[110:]) == store.counts().dropped == lost
+    write(store, *burst[99:110])
+    write(store, *burst[110:])
+    assert drop(store) == store.counts().dropped == lost
     assert (offsets(store)[0], len(offsets(store))) == (0, 100)
     assert store.waiting(0, "a").messages == (1 if age else 100)
 
@@ -61,7 +63,8 @@ def test_a_queue_agrees_with_a_list(reopen, clock):
             queue[at] = clock.now, clock.now + (seconds or 1e9)
         doomed = sorted(queue, key=lambda at: (min(queue[at][1], clock.now + 31), at))[:-12]
         lost = sum(queue[at][1] > clock.now for at in doomed)
-        assert write(store, *records) == lost
+        write(store, *records)
+        assert drop(store) == lost
         kept = offsets(store)
         assert sorted(queue[at][1] for at in kept) == sorted(queue[at][1] for at in queue.keys() - doomed)
         queue = {at: queue[at] for at in kept}

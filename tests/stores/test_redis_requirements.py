@@ -10,7 +10,7 @@ import redis
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings
 from stores import Limits, StoreUnavailableError, open_store
-from tests.stores.rows import acked, batch_for, cleared, message, offsets, received, write
+from tests.stores.rows import acked, batch_for, cleared, drop, message, offsets, received, write
 from tests.stores.servers import PASSWORD, REDIS_CLUSTER, running
 from tests.stores.test_expiry import expiring
 
@@ -50,8 +50,9 @@ def test_the_rule_allows_every_operation(url, admin, clock):
         assert not admin.keys()
         write(store, expiring(0, clock, 1), message(1))
         admin.hdel("tbmq:{p0}:position", "indexed")
-        assert write(store, message(2), message(3), cleared(4, "b")) == 2
-        store.release(0, batch_for(store, acked(5, 2)).clients)
+        write(store, message(2), message(3), cleared(4, "b"))
+        assert (list(store.overflows(0)), drop(store)) == (["a"], 2)
+        store.release(0, batch_for(store, acked(6, 2)).clients)
         write(store, received(6, 1))
         assert (offsets(store), store.waiting(0, "a").received, store.counts().dropped) == ([3], 1, 2)
         clock.now += 61

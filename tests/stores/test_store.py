@@ -26,7 +26,7 @@ from stores import (
     stored_headers,
 )
 from tests.stores.conftest import Clock
-from tests.stores.rows import HEADERS, acked, batch_for, cleared, message, offsets, received, write
+from tests.stores.rows import HEADERS, acked, batch_for, cleared, drop, message, offsets, received, write
 from tests.stores.servers import PASSWORD, StoreServer, running
 
 
@@ -114,8 +114,10 @@ class TestStore:
     def test_the_limit_drops_the_oldest_and_counts(self, reopen: Callable[..., Store]) -> None:
         store = reopen(Limits(messages=3))
         assert write(store, message(0), message(1), message(2), received(3, 0)) == 0
-        assert write(store, message(4), message(5), message(6, "b")) == 1
-        assert write(store, *(message(place) for place in range(10, 20))) == 10
+        write(store, message(4), message(5), message(6, "b"))
+        assert drop(store) == 1
+        write(store, *(message(place) for place in range(10, 20)))
+        assert drop(store) == 10
         backlog = store.backlog(0, "a")
         assert [one.offset for one in backlog.messages] == [17, 18, 19]
         assert backlog.received == {0}, "a mark never goes by the limit: the client waits for its PUBREL"
@@ -269,7 +271,7 @@ class TestStore:
         assert 50 <= store.operations - before <= 70
         before = store.operations
         store.backlog(0, "a")
-        assert 3 <= store.operations - before <= 5
+        assert 3 <= store.operations - before <= 6
         before = store.operations
         healthy = [
             record for place in range(60, 160, 2) for record in (message(place), acked(place + 1, place))

@@ -9,7 +9,7 @@ from urllib.parse import quote
 from nicegui import ui
 
 from admin.api.path_names import encode_name
-from admin.console.counter_labels import labelled
+from admin.cluster.counter_labels import labelled
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import number_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged

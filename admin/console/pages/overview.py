@@ -9,9 +9,10 @@ from nicegui import ui
 
 from admin.console.calls import ApiError
 from admin.console.charts import Point, Series, lines
+from admin.console.listing import Cell
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
-from admin.console.widgets import Figures, heading, notice, page_head
+from admin.console.widgets import Figures, facts, heading, notice, page_head
 from admin.formatting import counted, listed, rate
 
 REFRESH_SECONDS = 5.0
@@ -48,6 +49,8 @@ async def overview(view: View) -> None:
             "router": "Router",
         }
     )
+    drops = ui.element("section").classes("card")
+    drops.set_visibility(False)
     with ui.element("div").classes("grid"):
         charts = {name: _chart(title) for name, title in _CHARTS.items()}
 
@@ -68,6 +71,7 @@ async def overview(view: View) -> None:
                 notice("No component reports a problem.", "good")
         if problem is None:
             _show_figures(figures, found)
+            _show_drops(drops, found["drops"])
             for name, chart in charts.items():
                 chart.options.update(_options(name, samples))
                 chart.update()
@@ -115,6 +119,17 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
     standbys = sum(one["state"] == "standby" for one in found["routers"])
     ready = f"{counted(standbys, 'standby')}, " if standbys else ""
     figures.set("router", state, f"{ready}{counted(nodes['living'], 'node')}{silent}")
+
+
+def _show_drops(card: ui.element, drops: Sequence[dict[str, Any]]) -> None:
+    card.clear()
+    card.set_visibility(bool(drops))
+    with card:
+        heading(2, "Dropped since each component started")
+        facts(
+            (one["description"], Cell(f"{one['count']:,}", note=listed(list(one["by_name"]))))
+            for one in drops
+        )
 
 
 def _options(name: str, samples: Sequence[dict[str, Any]]) -> dict[str, Any]:

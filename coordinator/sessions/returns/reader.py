@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from array import array
+from bisect import bisect_left
+from collections.abc import Callable, Generator, Iterable
 from contextlib import closing, suppress
+from heapq import merge
+from itertools import groupby
+from operator import attrgetter
 
 from contracts.application_progress import offsets_of, unfinished
 from contracts.link.application_shares import parse_group
+from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message, decode, encode_key
 from contracts.session_event import APPLICATION
 from contracts.shared_record import is_group
@@ -47,26 +53,40 @@ class QueueReader:
                 topic is unavailable, which would hold up the owner's transaction (I11).
         """
         if read.wanted.client_type != APPLICATION:
-            portion = _portion(read, self._of_device(read))
+            portion = self._of_device(read, self._backlogs) if self._backlogs else Portion()
             if portion.returned and not self._exists(self._topics.shares):
                 raise KafkaNotReadyError(f"The Kafka topic {self._topics.shares} is missing")
             return portion
-        portion = _portion(read, self._of_application(read))
+        with closing(self._of_application(read)) as queue:
+            portion = _portion(read, queue)
         groups = set(filter(self._has_topic, {one.filter for one in portion.returned}))
         returned = [one for one in portion.returned if one.filter in groups]
         portion.returned, portion.without_topic = returned, len(portion.returned) - len(returned)
         return portion
 
-    def _of_device(self, read: Read) -> Generator[Message, None, None]:
-        if self._backlogs is None:
-            return
-        progress, end = read.wanted.progress, read.wanted.end
-        queued = {one.offset: one for one in self._backlogs.read(read.client_id) if is_group(one.filter)}
-        offsets = list(queued)
-        if end is not None:  # a connected client also gets what the store's limit has dropped
-            offsets = list(offsets_of((progress.floor, *progress.acked, end)))
-            queued |= self._backlogs.logged(read.client_id, set(offsets) - queued.keys())
-        yield from (queued[at] for at in offsets if at >= progress.floor and at in queued)
+    def _of_device(self, read: Read, backlogs: Backlogs) -> Portion:
+        key, wanted, offsets = read.client_id, read.wanted, read.offsets
+        floor = wanted.progress.floor
+        if offsets is None and wanted.has_ended:
+            offsets = backlogs.unfinished(key, range(floor, wanted.end or 0), has_ended=True)
+        elif offsets is None:
+            queue = backlogs.read(key)
+            queued = {
+                one.offset: one for one in queue.messages if is_group(one.filter) and one.offset >= floor
+            }
+            if wanted.end is not None:  # a connected client also gets what the store's limit has trimmed
+                declined = {
+                    at for at in offsets_of((floor, *wanted.progress.acked, wanted.end)) if at >= floor
+                }
+                stored = (one for at, one in queued.items() if at in declined)
+                logged = backlogs.logged(key, sorted(declined - queued.keys()))
+                return _portion(read, merge(stored, logged, key=attrgetter("offset")))
+            if not (trimmed := backlogs.unfinished(key, queue.trimmed)):
+                return _portion(read, queued.values())
+            offsets = array("q", (at for at, _ in groupby(merge(trimmed, queued))))
+        portion = _portion(read, backlogs.logged(key, offsets[bisect_left(offsets, floor) :]))
+        portion.offsets = offsets
+        return portion
 
     def _of_application(self, read: Read) -> Generator[Message, None, None]:
         topic, key, wanted = self._topics.application(read.client_id), encode_key(read.client_id), read.wanted
@@ -101,25 +121,27 @@ class QueueReader:
         return True
 
 
-def _portion(read: Read, queue: Generator[Message, None, None]) -> Portion:
+def _portion(read: Read, queue: Iterable[Message]) -> Portion:
     wanted, portion, size = read.wanted, Portion(), 0
     is_unfinished, sent = unfinished(wanted.progress), set(wanted.sent)
-    with closing(queue):
-        for count, message in enumerate(queue):
-            if count == PORTION or size > PORTION_BYTES:
-                portion.is_last = False
-                break
-            offset, group = message.offset, message.filter
-            portion.end = offset + 1
-            if not is_group(group) or group in read.kept_groups or not is_unfinished(offset, group):
-                continue
-            size += len(message.value) + sum(len(value or b"") for _, value in message.headers)
-            if offset in sent and read.session is not None:
-                portion.sent.append(message)  # its next connection resends it [MQTT-4.4.0-1]
-            elif (offset in sent or wanted.is_sent_unknown) and not is_below_qos_2(
-                message, wanted.below_qos_2
-            ):
-                portion.sent.append(message)  # [MQTT-4.8.2-4], [MQTT-4.8.2-5]
-            else:
-                portion.returned.append(message)
+    repeats = Repeats.from_json(wanted.progress.marks)
+    for count, message in enumerate(queue):
+        if count == PORTION or size > PORTION_BYTES:
+            portion.is_last = False
+            break
+        offset, group = message.offset, message.filter
+        portion.end = offset + 1
+        if wanted.has_ended and not is_group(group):
+            is_repeat = repeats.is_repeat(message.source_partition, message.source_offset, "", group)
+            portion.discarded += not is_repeat and is_unfinished(offset, group)
+        if not is_group(group) or group in read.kept_groups or not is_unfinished(offset, group):
+            continue
+        size += len(message.value) + sum(len(value or b"") for _, value in message.headers)
+        if offset in sent and read.session is not None:
+            portion.sent.append(message)  # its next connection resends it [MQTT-4.4.0-1]
+        elif (offset in sent or wanted.is_sent_unknown) and not is_below_qos_2(message, wanted.below_qos_2):
+            portion.sent.append(message)  # [MQTT-4.8.2-4], [MQTT-4.8.2-5]
+        else:
+            portion.returned.append(message)
+    portion.marks = repeats.to_json() if wanted.has_ended else None
     return portion

@@ -1,18 +1,18 @@
 """What the sessions of one partition have to return to share groups. No I/O.
 
-A `PendingReturn` is stored for the messages that a connection has declined, and for an ended APPLICATION's queue. An
-offline member needs none: its session says what was sent. A read counts only if what it was based on is unchanged.
+A `PendingReturn` is stored for the messages that a connection has declined, and for what an ended session has left.
+An offline member needs none: its session says what was sent. A read counts only if what it was based on is unchanged.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from contracts.application_progress import Progress, only, unfinished, with_completed, with_returned
 from contracts.persisted_record import Message
-from contracts.session_event import APPLICATION, QueuedLate, SharesDeclined, Subscription
+from contracts.session_event import APPLICATION, DEVICE, QueuedLate, SharesDeclined, Subscription
 from contracts.session_record import (
     CONNECTED,
     OFFLINE,
@@ -22,7 +22,7 @@ from contracts.session_record import (
     return_key,
 )
 from contracts.shared_record import is_group
-from coordinator.sessions.effects import Effect, Recover, Return, Store
+from coordinator.sessions.effects import Effect, Recover, Release, Return, Store
 
 _MOST_SPANS = 2_000  # bounds the progress record; only mixed QoS after the loss of a node needs more
 
@@ -43,6 +43,8 @@ class Read:
     """The offline session that it is based on."""
     kept_groups: frozenset[str] = frozenset()
     """Nobody else can take their messages now, so they stay in order where they are."""
+    offsets: Sequence[int] | None = None
+    """The last `Portion.offsets`."""
 
 
 @dataclass(slots=True)
@@ -57,6 +59,12 @@ class Portion:
     """Those that must not go to another member."""
     without_topic: int = 0
     """How many belong to a group of APPLICATIONs whose Kafka topic was removed."""
+    discarded: int = 0
+    """How many other messages end with their session."""
+    marks: str | None = None
+    """The deduplication state at `end`, if that count needs it."""
+    offsets: Sequence[int] | None = None
+    """All shared messages of a queue that the store has trimmed. Finding them takes a pass over the log."""
 
 
 class ShareReturns:
@@ -145,12 +153,20 @@ class ShareReturns:
     def application_ended(self, client_id: str, sent: tuple[int, ...] | None) -> Iterator[Effect]:
         """Call it before the session's state is deleted. Its Kafka topic stays until the entry is done."""
         progress, connection = self._progress.get(client_id), self._sessions[client_id].connection
-        if progress is not None and self.may_have_messages(client_id):
+        if progress is not None:
             below_2 = self._below_qos_2(client_id)
             pending = PendingReturn(
-                connection, APPLICATION, progress, None, sent or (), sent is None, below_2
+                connection, APPLICATION, progress, None, sent or (), sent is None, below_2, has_ended=True
             )
             yield self.put(client_id, connection, pending)
+
+    def device_ended(self, release: Release, trimmed: range) -> Store:
+        """The log has shared messages of an ended session at these offsets, which the store had trimmed."""
+        sent, start = release.sent, Progress(trimmed.start)
+        pending = PendingReturn(
+            "", DEVICE, start, trimmed.stop, sent or (), sent is None, release.below_qos_2, has_ended=True
+        )
+        return self.put(release.client_id, f"trimmed:{trimmed.start}", pending)
 
     def application_began(self, client_id: str, start: int) -> Iterator[Effect]:
         """A new session reads the topic from this offset, so that of an earlier one ends there."""
@@ -232,15 +248,24 @@ class ShareReturns:
 
     def _take_stored(self, read: Read, name: str, portion: Portion) -> Iterator[Effect]:
         client_id, wanted, session = read.client_id, read.wanted, self._sessions.get(read.client_id)
-        if wanted.client_type != APPLICATION and (session is None or session.connection != wanted.connection):
-            yield self.put(
-                client_id, name, None
-            )  # they were still queued for the next connection, or the end
+        is_declined = wanted.client_type != APPLICATION and not wanted.has_ended
+        if is_declined and (session is None or session.connection != wanted.connection):
+            # They were still queued for the next connection, or for the session's end.
+            yield self.put(client_id, name, None)
             return
         yield Return(
-            client_id, wanted.client_type, portion.returned, len(portion.sent), portion.without_topic
+            client_id,
+            wanted.client_type,
+            portion.returned,
+            portion.sent,
+            portion.without_topic,
+            portion.discarded,
         )
-        yield self.put(client_id, name, None if portion.is_last else _rest(wanted, portion))
+        if portion.is_last:
+            yield self.put(client_id, name, None)
+        else:
+            rest = self._due[client_id] = _rest(read, portion)
+            yield self.put(client_id, name, rest.wanted)
 
     def _take_offline(self, read: Read, portion: Portion) -> Iterator[Effect]:
         client_id, progress = read.client_id, read.progress
@@ -253,7 +278,7 @@ class ShareReturns:
                 yield self._store_progress(client_id, progress)
             yield Return(client_id, read.wanted.client_type, portion.returned)
         if not portion.is_last:
-            self._due[client_id] = replace(read, wanted=_rest(read.wanted, portion), progress=progress)
+            self._due[client_id] = replace(_rest(read, portion), progress=progress)
         elif read.kept_groups:
             self._wait(client_id, read.kept_groups)
         else:
@@ -285,5 +310,7 @@ class ShareReturns:
         return Store(progress_key(client_id), progress)
 
 
-def _rest(wanted: PendingReturn, portion: Portion) -> PendingReturn:
-    return replace(wanted, progress=replace(wanted.progress, floor=portion.end))
+def _rest(read: Read, portion: Portion) -> Read:
+    progress = read.wanted.progress
+    progress = replace(progress, floor=portion.end, marks=portion.marks or progress.marks)
+    return replace(read, wanted=replace(read.wanted, progress=progress), offsets=portion.offsets)

@@ -209,6 +209,63 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} drops {{ $value }} messages a second ({{ $labels.reason }})"
           description: Subscribers read too slowly, or their rate limits are too low.
+      - alert: SluiceMQDropsDeliveries
+        expr: >-
+          sum by (instance, reason) (increase(sluicemq_gateway_deliveries_dropped_total{reason!~"slow|rate"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has dropped {{ $value }} deliveries ({{ $labels.reason }})"
+          description: MQTT or a limit allows that. docs/guarantees.md explains each reason.
+      - alert: SluiceMQDropsSharedMessages
+        expr: sum by (instance, reason) (increase(sluicemq_gateway_shared_messages_dropped_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has dropped {{ $value }} messages of share groups ({{ $labels.reason }})"
+          description: Keep a persistent member in each group, and let members finish before they end their sessions.
+      - alert: SluiceMQDropsInvalidMessages
+        expr: sum by (instance) (increase(sluicemq_gateway_intake_rejected_records_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has skipped {{ $value }} records of edges or of the inbox"
+          description: They were invalid or too large. The coordinator logs the cause.
+      - alert: SluiceMQQueuesOverflow
+        expr: sum by (instance) (increase(sluicemq_sink_dropped_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Full queues have lost {{ $value }} messages"
+          description: Devices or share groups stay offline for too long. Raise the session sink's --limit.
+      - alert: SluiceMQQueuedMessagesExpire
+        expr: sum by (instance, reason) (increase(sluicemq_sink_expired_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} queued messages have expired ({{ $labels.reason }})"
+          description: Their devices did not return in time. For the reason ttl, raise the session sink's --ttl-seconds.
+      - alert: SluiceMQSessionsEndWithMessages
+        expr: sum by (instance) (increase(sluicemq_sink_discarded_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Sessions have ended with {{ $value }} unacknowledged messages"
+          description: Their clients set Clean Start, or returned after the session had expired.
+      - alert: SluiceMQRouterDropsMessages
+        expr: sum by (instance, reason) (increase(sluicemq_router_dropped_records_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The router has dropped {{ $value }} messages ({{ $labels.reason }})"
+          description: sluicemq status names missing Kafka topics and failing hooks. The router's log has the rest.
+      - alert: SluiceMQIntegrationDropsMessages
+        expr: sum by (integration) (increase(sluicemq_integration_messages_total{outcome="dropped"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The integration {{ $labels.integration }} has dropped {{ $value }} messages"
+          description: They had QoS 0 and found no room, had expired, or belonged to a filter that was removed.
       - alert: SluiceMQPoisonRecords
         expr: increase(sluicemq_gateway_routed_records_dropped_total{reason="poison"}[15m]) > 0
         labels:

@@ -32,6 +32,7 @@ from contracts.session_event import (
 from contracts.session_subscriptions import record_of
 from contracts.share_strategies import Strategies
 from contracts.will_record import Will
+from coordinator.forwarding.backlogs import Queue
 from coordinator.sessions.effects import PublishWill, Release, Store
 from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.releases import Releases
@@ -41,6 +42,7 @@ from coordinator.shares.dispatch import SharedMessage, receiver
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Records
 from coordinator.subscriptions.groups import Member
+from stores.sql_limit import QueueLimit
 from tests.admin.backup.simulated_kafka import Partitions
 
 TOPICS = KafkaTopics("simulated")
@@ -68,7 +70,7 @@ class SimulatedCluster:
         self.finished = {name: set() for name in RECEIVERS}
         self.moving = 0
         """How many components have written messages to a new place, and not yet removed them from the old one."""
-        self._releases = Releases(SimpleNamespace(read=self._queue, since=self._records_since))
+        self._releases = Releases(SimpleNamespace(read=self._read, since=self._records_since))
         self._levels = self.random.choice(((1,), (1, 2)))
         self._numbers = count()
         self._owner = Ownership()
@@ -173,7 +175,7 @@ class SimulatedCluster:
             self._commit(self._owner.returns.take(read, _portion(read, queue)))
 
     def _commit(self, effects):
-        for returned in self._releases.returns(effects):
+        for returned in self._releases.returns(effects, None):
             offsets = [one.offset for one in returned.messages]
             for one in returned.messages:
                 self._return(one)
@@ -253,6 +255,11 @@ class SimulatedCluster:
             fold = self._fold(partition, PartitionFold(self.store.partition_position(partition)))
             if fold.clients:
                 self.store.write(partition, fold.batch())
+                with (
+                    self.store._writer.begin() as connection
+                ):  # a limit of 1 for members, who lose nothing by it
+                    members = (key for key in fold.clients if key not in RECEIVERS)
+                    QueueLimit(connection, partition, 1).trim(members, 0)
 
     # clients and their nodes; each `yield` ends a step
 
@@ -366,6 +373,9 @@ class SimulatedCluster:
         partition = partition_of(key.encode(), PARTITIONS)
         changes = self._fold(partition, self._folds[partition]).clients.get(key)
         return list(changes.added.values()) if changes else []
+
+    def _read(self, key):
+        return Queue(self._queue(key), range(0))
 
     def _records_since(self, key, start):
         records = self.kafka.read(TOPICS.persisted, partition_of(key.encode(), PARTITIONS), start)

@@ -70,6 +70,24 @@ def test_a_healthy_cluster_fits_the_terminal_width(width: int) -> None:
     assert ("300 MiB" in row) is (width >= 80)
 
 
+def test_the_drops_of_every_component_are_shown_by_reason():
+    fakes = whole()
+    fakes.states.say(
+        replace(GATEWAY, counters={"shared_dropped": 3, "shared_dropped_no_member": 3}),
+        replace(fakes.other("gw2"), counters={"shared_dropped": 4, "shared_dropped_no_member": 4}),
+        replace(ROUTER, dropped={"missing_topic": 20, "[bold]new": 1}, dropped_per_s=2.0),
+        replace(SINK, dropped={"queue_limit": 3_990}, dropped_per_s=5.0),
+    )
+    lines = [" ".join(line.split()) for line in shown(fakes, 120) if line.startswith("dropped")]
+    assert lines == [
+        "dropped 8 messages/s 4018 in all",
+        "dropped 3,990 Queued messages dropped: queue full (sluicemq-sink)",
+        "dropped 20 Routed messages dropped: Kafka topic missing (router)",
+        "dropped 7 Shared messages dropped: no member (gw2 and gw1)",
+        "dropped 1 Dropped by the router: [bold]new (router)",
+    ]
+
+
 def test_the_versions_of_running_components_are_shown() -> None:
     fakes = whole()
     fakes.states.say(*(replace(one, version="0.2.0") for one in (GATEWAY, fakes.other("gw2"), ROUTER)))

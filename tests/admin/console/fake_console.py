@@ -23,7 +23,7 @@ from contracts import drain_record
 from contracts.historical_record import HistoricalRecord
 from contracts.publish_record import PublishRecord
 from contracts.session_event import APPLICATION, NEVER, Subscription
-from contracts.state_record import FailingCheck, Latency, Rates
+from contracts.state_record import AdmissionState, FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
 from stores.messages import ArrivedMessage
@@ -106,6 +106,7 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
     )
     other = replace(other, kafka_round_trip_ms=2_100.0 if failing else 1.0)
     if failing:
+        other = replace(other, admission=AdmissionState(4_200, 6.5, 64, 64))
         parts.states.say(replace(WEBHOOK, name="retired", target="https://old.example.com", state="stopped"))
     exposed = ("0.0.0.0:1883",) if failing else ()
     drains = {"gw1": 0.0}
@@ -120,7 +121,7 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
             replace(other, at_ms=at_ms, messages=Rates(60.0 + number % 4, 118.0 + number % 9, 0.0)),
             replace(router, at_ms=at_ms, failing=failing),
             replace(STANDBY, at_ms=at_ms, started_at_ms=began_ms, version="0.3.0"),
-            replace(SINK, at_ms=at_ms, failing=failing),
+            replace(SINK, at_ms=at_ms, failing=failing, dropped={"queue_limit": 3_990} if failing else {}),
             replace(WEBHOOK, at_ms=at_ms),
             replace(WEBHOOK, at_ms=at_ms, worker="h2", state="standby"),
         )

@@ -4,8 +4,8 @@ from dataclasses import asdict
 
 import pytest
 
+from admin.cluster.counter_labels import LABELS, labelled
 from admin.cluster.receivers import Message, RoutingContext, route_test
-from admin.console.counter_labels import LABELS, labelled
 from admin.console.pages.providers import provider_state
 from admin.console.pages.route_test import _summary
 from admin.console.pages.subscriptions import _delivered

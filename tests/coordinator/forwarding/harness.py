@@ -72,7 +72,10 @@ class World:
         )
         cursor = PersistedLogCursor(0, start, Counters())
         outlets = Outlets(TOPICS, self.services, self)
-        self.forwarders.append(ForwardedPartition(cursor, self.store, self._ranges, outlets, len(self.log)))
+        end = len(self.log)
+        self.forwarders.append(
+            ForwardedPartition(cursor, self.store, self._ranges, outlets, end, self.append)
+        )
 
     def move_partition(self, *, has_store=True):
         self.close()

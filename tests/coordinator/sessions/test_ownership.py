@@ -664,11 +664,13 @@ def test_an_ended_sessions_queue_is_cleared_again_once_the_router_has_dropped_it
     assert Clear(ID) in ownership.expire(5_000)
     assert ownership.next_deadline_ms == 605_000
     assert ownership.expire(604_999) == []
-    assert ownership.expire(605_000) == [Clear(ID)]
+    assert ownership.expire(605_000) == [Clear(ID, is_leftovers=True)]
     assert ownership.next_deadline_ms is None
 
 
-@pytest.mark.parametrize(("expiry", "effects"), [(0, [Clear(ID)]), (NEVER, [])], ids=["clean", "persistent"])
+@pytest.mark.parametrize(
+    ("expiry", "effects"), [(0, [Clear(ID, is_leftovers=True)]), (NEVER, [])], ids=["clean", "persistent"]
+)
 def test_the_second_clearing_spares_a_new_persistent_session(expiry: int, effects: list[Effect]) -> None:
     ownership, _ = run(connect("a", expiry=5), ended("a", expiry=5), now_ms=0)
     ownership.apply(ID, connect("b", expiry=expiry, clean=True), 1_000)

@@ -15,6 +15,7 @@ from contracts import persisted_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_log import PartitionFold
 from contracts.share_strategies import Strategies, StrategyName
+from coordinator.forwarding.backlogs import Queue
 from coordinator.shares.dispatcher import Dispatcher
 from coordinator.subscriptions.groups import ShareGroups
 from kafkaio.groups.role import GroupBatch, Takeover
@@ -230,7 +231,7 @@ class World:
         if self.random.random() < 0.5:
             self.arrive_late()
         self.stall()
-        return queued
+        return Queue(queued, range(0))
 
     def _new_dispatcher(self):
         dispatcher = Dispatcher(self.context, self, self, set)

@@ -68,6 +68,10 @@ def random_log(rng: random.Random) -> list[Row]:
             id, filter = encode_id(source, sources[source]), rng.choice(FILTERS).encode()
             rows.append(routed(offset, client.encode(), b"t", id, filter, [(h.QOS, b"1")] * rng.randrange(3)))
             recent.append((offset, client))
+        elif dice < 0.56:
+            rows.append(
+                event(offset, EventKind.DROPPED, rng.choice(recent)[0], rng.randrange(9), client=client)
+            )
         elif dice < 0.98:
             chosen = [at for at, owner in recent[-12:] if rng.random() < (0.6 if owner == client else 0.05)]
             if rng.random() < 0.1:  # messages that do not exist yet
@@ -95,7 +99,7 @@ def plain_fold(start, rows, counts):
 
 
 class RecordingStore:
-    operations = expired = 0
+    operations = expired = discarded = 0
 
     def __init__(self):
         self.batches = []

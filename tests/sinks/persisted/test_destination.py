@@ -45,6 +45,13 @@ def test_each_drop_is_counted_with_its_reason(sink):
     for one in sink.log.rows[3:]:
         one["headers"][:0] = [{"key": name, "value": b"1"} for name in ("message-expiry", "published-at")]
     sink.attempt(6, 10)
+    mark = sink.store.overflows(PARTITION)["c"].mark
+    sink.log.rows += [
+        event(6, EventKind.DROPPED, *mark),
+        message(7, "d"),
+        event(8, EventKind.CLEARED, client="d"),
+    ]
+    sink.attempt(9, 10)
     now = sink.clock.return_value
     sink.clock.return_value += 365 * DAY
     sink.destination.tidy(now)
@@ -52,16 +59,22 @@ def test_each_drop_is_counted_with_its_reason(sink):
     sink.destination.tidy(now + 31 * DAY)
     watched = SimpleNamespace(progress=sink.writer.progress, restarts=0), SimpleNamespace(lag={})
     assert {
-        sample.labels.get("reason", "limit"): sample.value
+        sample.labels.get("reason", family.name.rpartition("_")[2]): sample.value
         for family in SinkCollector({"sink": watched}).collect()
-        if family.name.endswith(("dropped", "expired"))
+        if family.name.endswith(("dropped", "expired", "discarded"))
         for sample in family.samples
-    } == {"limit": 1, "ttl": 2, "message_expiry": 3}
+    } == {"dropped": 1, "discarded": 1, "ttl": 2, "message_expiry": 3}
+    assert sink.writer.progress.dropped == {
+        "queue_limit": 1,
+        "session_ended": 1,
+        "ttl": 2,
+        "message_expiry": 3,
+    }
 
 
-def test_redis_expires_no_key_before_the_sink_has_counted_its_messages(sink):
+def test_a_wrong_clock_on_the_redis_server_expires_no_key(sink):
     key = sink.store._key(PARTITION, "messages", "c")
-    assert sink.store._client.ttl(key) > 30 * DAY + supervision.TIDY_SECONDS
+    assert sink.store._client.ttl(key) > 50 * 365 * DAY
 
 
 @pytest.mark.parametrize("sink", ["redis", "sqlite"], indirect=True)

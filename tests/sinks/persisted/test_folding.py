@@ -100,7 +100,7 @@ def test_a_concurrent_writer_is_detected(
     class Overtaken:
         """A store in which another writer commits first."""
 
-        operations = expired = 0
+        operations = expired = discarded = 0
         partition_position = store.partition_position
 
         def write(self, partition: int, batch: PartitionBatch) -> int:

@@ -144,6 +144,10 @@ def check_queues(store, log, where):
         loaded = fold_backlog(client, stored[client], tail.records)
         expected = [at for at in log.pending[client] if at in loaded.pending or at not in log.over_limit]
         assert list(loaded.pending) == expected, f"{where}: the messages of {client}"
+        overflow = stored[client].overflow
+        for at in set(log.pending[client]) - loaded.pending.keys():
+            assert overflow, f"{where}: {at} of {client} is trimmed without a trace"
+            assert overflow.first <= at <= overflow.last, f"{where}: {at} of {client} is outside its overflow"
         assert loaded.received_offsets == log.received[client], f"{where}: the PUBRECs of {client}"
 
 

@@ -71,7 +71,8 @@ class Applications(Feeds[ApplicationFeed]):
             )
 
         if connection.core.state is not State.CLOSED:
-            self._link.ask(OpenApplicationTopic(client_id, is_new=granted.application is None), opened)
+            floor = None if granted.application is None else granted.application.floor
+            self._link.ask(OpenApplicationTopic(client_id, floor is None, floor), opened)
 
     def attach(self, connection: Connection, start: Start) -> None:
         """Start delivering, just before CONNACK."""

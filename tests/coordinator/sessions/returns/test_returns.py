@@ -1,5 +1,6 @@
 """Long queues, missing topics and a failing store, which the simulation leaves out."""
 
+from contextlib import closing
 from unittest.mock import Mock
 
 import pytest
@@ -10,6 +11,7 @@ from coordinator.sessions.effects import RemoveTopic
 from kafkaio import KafkaException
 from kafkaio.topic_cache import MISSING
 from sluicemq.formats.errors import RecordError
+from stores import Limits, open_store
 from stores.errors import StoreUnavailableError
 from tests.coordinator.sessions.returns.test_simulation import GROUP, Connection, Members, without_kafka  # noqa: F401
 from tests.coordinator.shares.simulation import TOPICS
@@ -18,9 +20,9 @@ from tests.coordinator.shares.test_dispatch import message
 both_kinds = pytest.mark.parametrize("kind", [DEVICE, APPLICATION])
 
 
-def busy_member(kind, count=10, *, has_own=False):
+def busy_member(kind, count=10, *, has_own=False, store=None):
     """A world, and the connection of its only member, with two of `count` QoS 2 jobs in flight."""
-    world = Members(0, kind, has_faults=False)
+    world = Members(0, kind, has_faults=False, store=store)
     world.steps = {}
     topic = TOPICS.persisted if kind == DEVICE else TOPICS.application("stays")
     for number in range(count):
@@ -82,6 +84,26 @@ def test_declined_jobs_that_the_store_has_dropped_come_from_the_log():
     member.toggle()
     member.flush()
     assert returned(world) == list(range(2, 2_500))
+
+
+@pytest.mark.parametrize("expiry", [NEVER, 0])
+def test_jobs_beyond_the_stores_limit_return_in_portions(expiry, tmp_path):
+    with closing(open_store(f"sqlite:///{tmp_path}/store.db", limits=Limits(100))) as store:
+        world, member = busy_member(DEVICE, 7_000, store=store)
+        world.sink()
+        world.announce("another", online=True)
+        member.close(expiry)
+        assert sorted(returned(world)) == list(range(2, 7_000))
+        assert world.context.counters.shared_dropped_sent == (0 if expiry else 2)
+
+
+def test_an_ended_applications_own_messages_are_counted_once():
+    world, member = busy_member(APPLICATION, 2_500, has_own=True)
+    repeated = [(TOPICS.application("stays"), b"own", b"stays", message(1, "0:7", "t"), None)]
+    world.write(repeated)
+    member.close(0)
+    assert returned(world) == list(range(2, 2_500))
+    assert world.context.counters.dropped_session_ended == 2_499
 
 
 def test_a_failing_store_delays_the_return_but_no_connect():

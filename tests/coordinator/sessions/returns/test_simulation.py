@@ -2,6 +2,7 @@
 
 from collections import Counter, deque
 from concurrent.futures import Future
+from contextlib import closing
 from itertools import count
 from types import SimpleNamespace
 
@@ -11,6 +12,7 @@ from contracts import persisted_record, session_event
 from contracts.application_progress import Progress
 from contracts.application_shares import source_of
 from contracts.link.port import Result
+from contracts.persisted_log import PartitionFold
 from contracts.persisted_record import EventKind
 from contracts.routed_record import decode_route
 from contracts.session_event import (
@@ -39,6 +41,7 @@ from coordinator.subscriptions.tombstones import RecentTombstones
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing
 from kafkaio import KafkaException
+from stores import Limits, open_store
 from stores.errors import StoreUnavailableError
 from tests.coordinator.shares.simulation import TOPICS, Group, World
 
@@ -153,8 +156,10 @@ class Connection:
 class Members(World):
     """The member `stays` never leaves the group, and `lost` is the one whose node fails."""
 
-    def __init__(self, seed, kind, has_faults):
+    def __init__(self, seed, kind, has_faults, store=None):
+        """With a store, the owners read the queues from that and the log."""
         super().__init__(seed, has_faults)
+        self.store = store
         self.kind, self.numbers, self.connections, self.lost = kind, count(), {}, []
         self.reads, self.qos_weights = deque(), [1, self.random.choice([0, 0.1, 1])]
         self.sent, self.acknowledged = set(), Counter()
@@ -174,6 +179,15 @@ class Members(World):
         self.has_faults = has_faults
         self.steps = steps | {self.publish: 4, self.act: 20, self.owners.step: 12, self.owners.move: 0.5}
         self.steps[self.finish_read] = 3
+        if store:
+            self.steps[self.sink] = 3
+
+    def sink(self):
+        fold = PartitionFold(self.store.partition_position(0))
+        for one in self.logs[TOPICS.persisted][fold.next_offset :]:
+            fold.take(persisted_record.decode(one.offset(), one.key(), one.value(), one.headers()))
+        if fold.clients:
+            self.store.write(0, fold.batch())
 
     def event(self, client_id, event):
         self.write([(TOPICS.session_requests, session_event.encode(event), client_id.encode(), [], None)])
@@ -271,8 +285,9 @@ class Members(World):
 
     def _new_owner(self):
         ranges = OffsetRangeReader(self.context.kafka, TOPICS.persisted)
-        backlogs = Backlogs(None, ranges, 1)
-        backlogs.read = self.read
+        backlogs = Backlogs(self.store, ranges, 1)
+        if self.store is None:
+            backlogs.read = self.read
         reader = QueueReader(self.context, backlogs, bool)
         ranges._offsets = ranges._ranges = reader._offsets = reader._ranges = self
         returns = ReturnScheduler(reader, self.view().groups, lambda: self.now)
@@ -290,14 +305,23 @@ def without_kafka(monkeypatch):
     monkeypatch.setattr(owner, "_GATHER", 0)
 
 
-@pytest.mark.parametrize("kind", [DEVICE, APPLICATION])
+@pytest.fixture
+def store(limit, tmp_path):
+    if limit is None:
+        yield None
+        return
+    with closing(open_store(f"sqlite:///{tmp_path}/store.db", limits=Limits(limit))) as store:
+        yield store
+
+
+@pytest.mark.parametrize(("kind", "limit"), [(DEVICE, None), (DEVICE, 2), (APPLICATION, None)])
 @pytest.mark.parametrize("seed", range(50, 70))
-def test_unsent_messages_reach_another_member_once(seed, kind, monkeypatch):
+def test_unsent_messages_reach_another_member_once(seed, kind, store, monkeypatch):
     monkeypatch.setattr("coordinator.sessions.returns.reader.PORTION", 3)
     monkeypatch.setattr("edge.gateway.delivery.requeuing.MOST_DECLINED", 5)
     monkeypatch.setattr("contracts.application_progress.MOST_LISTED", seed % 3 * 4)
     has_faults = bool(seed % 2)
-    world = Members(seed, kind, has_faults)
+    world = Members(seed, kind, has_faults, store)
     world.run(400)
     qos = {payload: level for payload, (_, level) in world.published.items()}
 
@@ -314,3 +338,6 @@ def test_unsent_messages_reach_another_member_once(seed, kind, monkeypatch):
     if not has_faults:
         assert set(world.acknowledged.values()) == {1}
         assert len(missing) == world.context.counters.shared_dropped_sent
+    if store and not has_faults:
+        world.sink()
+        assert (store.counts().dropped, store.discarded) == (0, 0)

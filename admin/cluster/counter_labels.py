@@ -1,4 +1,4 @@
-"""What the console calls a node's counters."""
+"""What status and the console call a node's counters."""
 
 from __future__ import annotations
 
@@ -32,6 +32,9 @@ LABELS = {
     "dropped_denied": "Deliveries dropped: not authorized",
     "dropped_unsubscribed": "Deliveries dropped: client unsubscribed",
     "dropped_disconnected": "Deliveries dropped: client disconnected",
+    "dropped_session_ended": "Deliveries dropped: application's session ended",
+    "dropped_retention": "Deliveries dropped: beyond an application's retention",
+    "retained_refused": "Publishes rejected: retained quota",
     "retained_copies": "Retained messages sent",
     "retained_put_right": "Retained messages rewritten in order",
     "delayed_accepted": "Delayed messages accepted",

@@ -1,0 +1,70 @@
+"""Every message that a component has dropped or rejected, by reason (I23); pure."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from admin.cluster.counter_labels import LABELS
+from admin.cluster.states import StateView
+from telemetry.counters import DROPPED
+
+_LABELS = {
+    "node": LABELS,
+    "sink": {
+        "queue_limit": "Queued messages dropped: queue full",
+        "session_ended": "Queued messages dropped: session ended",
+        "ttl": "Queued messages dropped: too old",
+        "message_expiry": "Queued messages dropped: expired",
+    },
+    "router": {
+        "missing_topic": "Routed messages dropped: Kafka topic missing",
+        "oversize": "Routed messages dropped: too large for Kafka",
+    },
+    "integration": {"dropped": "Integration messages dropped"},
+}
+"""By kind of component and reason."""
+
+
+@dataclass(frozen=True)
+class Drops:
+    """The messages that were dropped for one reason, since each component's start."""
+
+    component: str
+    """`node`, `router`, `sink` or `integration`."""
+    reason: str
+    """A node's counter, or the `reason` in the report of another component."""
+    description: str
+    count: int
+    by_name: dict[str, int]
+    """The count of each node, router, sink or integration."""
+
+
+def drops_of(view: StateView) -> list[Drops]:
+    """The reasons with any drop, the most frequent first. A component that has stopped counts until it is forgotten."""
+    counts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+    for component, name, reason, count in _reported(view):
+        if count:
+            counts[component, reason][name] += count
+    found = [
+        Drops(component, reason, _describe(component, reason), by_name.total(), dict(by_name.most_common()))
+        for (component, reason), by_name in counts.items()
+    ]
+    return sorted(found, key=lambda one: (-one.count, one.description))
+
+
+def _reported(view: StateView) -> Iterator[tuple[str, str, str, int]]:
+    for node, _ in view.gateways():
+        yield from (("node", node.node, name, node.counters.get(name, 0)) for name in DROPPED)
+    for router, _ in view.routers():
+        yield from (("router", router.router_id or "router", *one) for one in router.dropped.items())
+    for sink, _ in view.sinks():
+        yield from (("sink", sink.name, *one) for one in sink.dropped.items())
+    for name, workers in view.integrations().items():
+        yield from (("integration", name, "dropped", worker.dropped) for worker, _ in workers)
+
+
+def _describe(component: str, reason: str) -> str:
+    """A newer release may have further reasons."""
+    return _LABELS[component].get(reason, f"Dropped by the {component}: {reason}")

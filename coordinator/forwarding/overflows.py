@@ -1,0 +1,85 @@
+"""Tells the sink which of the messages that its limit has trimmed will never be delivered (I23, `contracts.overflow`).
+
+Only a forwarder knows that: it serves a connected client from the log, whatever the store has trimmed meanwhile.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Container
+from contextlib import suppress
+
+from contracts.overflow import Overflow
+from contracts.persisted_record import EventKind, encode_event, encode_key
+from coordinator.forwarding.ranges import OffsetRangeReader
+from kafkaio import KafkaException
+from sluicemq.formats.headers import Headers
+from stores.errors import StoreUnavailableError
+from stores.port import Store
+
+INTERVAL = 3.0
+"""Seconds between looks at the store. In this time a client's last acknowledgements reach the log."""
+
+Append = Callable[[bytes, bytes, Headers], None]
+"""Writes a key, value and headers to the partition, at best effort."""
+
+
+class Overflows:
+    """For one partition, in the event loop. An event that is lost or repeated does no harm."""
+
+    def __init__(
+        self,
+        partition: int,
+        store: Store,
+        ranges: OffsetRangeReader,
+        attached: Container[str],
+        append: Append,
+    ) -> None:
+        """`attached` has the ids of the connected clients."""
+        self._partition, self._store, self._ranges = partition, store, ranges
+        self._attached, self._append = attached, append
+        self._unclaimed: dict[str, Overflow] = {}
+        """As of the last look."""
+        self._with_shares: dict[str, int] = {}
+        """The members that still had shared messages to get, and how many of their trimmed ones were finished then."""
+        self._task: asyncio.Task[None] | None = None
+        self._due_at = 0.0
+
+    def tick(self, now: float) -> None:
+        """Look at the store if that is due."""
+        if now >= self._due_at and (self._task is None or self._task.done()):
+            self._due_at = now + INTERVAL
+            self._task = asyncio.create_task(self._look())
+
+    def stop(self) -> None:
+        """Cancel the current look."""
+        if self._task is not None:
+            self._task.cancel()
+
+    def drop(self, client_id: str, overflow: Overflow) -> None:
+        """Give up an overflow, which must have no unfinished shared message."""
+        self._append(encode_key(client_id), *encode_event(EventKind.DROPPED, overflow.mark))
+
+    async def _look(self) -> None:
+        with suppress(StoreUnavailableError, KafkaException):  # outages have their own health checks
+            stored = await asyncio.to_thread(self._store.overflows, self._partition)
+            earlier, self._unclaimed = self._unclaimed, {}
+            self._with_shares = {name: count for name, count in self._with_shares.items() if name in stored}
+            for client_id, overflow in stored.items():
+                if overflow.unsettled and client_id in self._attached:
+                    continue
+                if (seen := earlier.get(client_id)) is None:
+                    self._unclaimed[client_id] = overflow
+                elif not await self._has_shares(client_id, seen):
+                    self.drop(client_id, seen)
+
+    async def _has_shares(self, client_id: str, overflow: Overflow) -> bool:
+        """The log is read again only after further acknowledgements."""
+        if not overflow.shared:
+            return False
+        finished = overflow.total - overflow.unsettled
+        if self._with_shares.get(client_id) != finished:
+            if not await self._ranges.unfinished_shares(self._partition, client_id, overflow.shared):
+                return False
+            self._with_shares[client_id] = finished
+        return True

@@ -1,0 +1,178 @@
+"""The per-client limit of the SQL store: trims full queues, and keeps their overflows (`contracts.overflow`).
+
+Each client has its own statements, which take the primary key even with stale statistics. Counting 500 clients in one
+statement can make PostgreSQL scan the whole table (measured: 49 s for one batch).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from sqlalchemy import (
+    ColumnElement,
+    Connection,
+    FromClause,
+    Integer,
+    Row,
+    Select,
+    Text,
+    bindparam,
+    case,
+    delete,
+    func,
+    literal,
+    select,
+    union,
+    update,
+)
+from sqlalchemy.dialects import postgresql, sqlite
+
+from contracts.overflow import Overflow
+from contracts.persisted_log import ClientChanges
+from stores.client_keys import client_key, long_client_id
+from stores.expiry import SOON_MS
+from stores.stored_headers import shared_marker
+from stores.tables import MESSAGES, OVERFLOWS, RECEIVED
+
+
+def overflow_of(row: Row[Any]) -> Overflow:
+    """A row of `OVERFLOWS`."""
+    return Overflow(row.first_offset, row.last_offset, row.total, row.unsettled, row.shared_from)
+
+
+class QueueLimit:
+    """For one batch, in its transaction: `settle` before the batch's changes are written, and `trim` afterwards."""
+
+    def __init__(self, connection: Connection, partition: int, messages: int) -> None:
+        self._connection, self._partition, self._messages = connection, partition, messages
+
+    def settle(self, clients: Mapping[str, ClientChanges]) -> int:
+        """Apply the events to the overflows. Returns how many messages are dropped."""
+        with_events = {client_key(name): name for name, one in clients.items() if one.has_events}
+        if not with_events:
+            return 0
+        dropped, over, changed = 0, [], []
+        for row in self._connection.execute(
+            select(OVERFLOWS).filter_by(kafka_partition=self._partition)
+        ).all():
+            if (client_id := with_events.get(row.client_id)) is None:
+                continue
+            overflow, changes = overflow_of(row), clients[client_id]
+            finished = self._count_trimmed(client_id, overflow, changes.deleted | changes.received)
+            if changes.cleared is None:
+                rest, count = overflow.settled(finished, changes.dropped)
+            else:  # the session's owner returns shared messages to their groups
+                rest, count = None, 0 if overflow.shared else overflow.settled(finished, overflow.mark)[1]
+            dropped += count
+            if rest is None:
+                over.append({"client": client_id})
+            elif rest != overflow:
+                changed.append({"client": client_id, "rest": rest.unsettled})
+        if over:
+            self._connection.execute(delete(OVERFLOWS).where(self._of_client(OVERFLOWS)), over)
+        if changed:
+            statement = (
+                update(OVERFLOWS).where(self._of_client(OVERFLOWS)).values(unsettled=bindparam("rest"))
+            )
+            self._connection.execute(statement, changed)
+        return dropped
+
+    def trim(self, grown: Iterable[str], now_ms: int) -> int:
+        """Shorten these clients' queues to the limit. Returns how many expired messages that has deleted."""
+        clients = [
+            {"client": one, "long": long_client_id(one), "marker": shared_marker(one)} for one in grown
+        ]
+        if not clients:
+            return 0
+        expired = 0
+        expiring = select(MESSAGES.c.log_offset).filter_by(kafka_partition=self._partition)
+        if self._connection.scalar(select(expiring.where(MESSAGES.c.expires_at_ms.is_not(None)).exists())):
+            expired = self._delete(self._is_expiring_excess(now_ms), clients)
+            self._move_to_overflow(self._is_expiring_excess(now_ms + SOON_MS), clients)
+        self._move_to_overflow(self._is_old_excess(), clients)
+        return expired
+
+    def _count_trimmed(self, client_id: str, overflow: Overflow, offsets: set[int]) -> int:
+        """How many of the offsets lie within the overflow, and are neither messages nor PUBREC marks."""
+        within = {at for at in offsets if overflow.first <= at <= overflow.last}
+        if not within:
+            return 0
+        stored = (
+            select(table.c.log_offset).where(
+                self._of_client(table), table.c.log_offset.between(min(within), max(within))
+            )
+            for table in (MESSAGES, RECEIVED)
+        )
+        return len(within.difference(self._connection.scalars(union(*stored), {"client": client_id})))
+
+    def _move_to_overflow(self, is_excess: ColumnElement[bool], clients: list[dict[str, Any]]) -> None:
+        offset = MESSAGES.c.log_offset
+        is_shared = MESSAGES.c.headers.contains(bindparam("marker", type_=Text))
+        excess = (
+            select(
+                literal(self._partition, Integer),
+                MESSAGES.c.client_id,
+                bindparam("long", type_=Text),
+                func.min(offset),
+                func.max(offset),
+                func.count(),
+                func.count(),
+                func.min(case((is_shared, offset))),
+            )
+            .where(self._of_client(MESSAGES), is_excess)
+            .group_by(MESSAGES.c.client_id)
+        )
+        dialect: Any = sqlite if self._connection.dialect.name == "sqlite" else postgresql
+        adding = dialect.insert(OVERFLOWS).from_select(list(OVERFLOWS.c), excess)
+        old, new = OVERFLOWS.c, adding.excluded
+        merged = {
+            "first_offset": case(
+                (new.first_offset < old.first_offset, new.first_offset), else_=old.first_offset
+            ),
+            "last_offset": case((new.last_offset > old.last_offset, new.last_offset), else_=old.last_offset),
+            "total": old.total + new.total,
+            "unsettled": old.unsettled + new.unsettled,
+            "shared_from": case(
+                (new.shared_from < old.shared_from, new.shared_from),
+                else_=func.coalesce(old.shared_from, new.shared_from),
+            ),
+        }
+        statement = adding.on_conflict_do_update(index_elements=list(OVERFLOWS.primary_key), set_=merged)
+        if self._connection.execute(statement.execution_options(preserve_rowcount=True), clients).rowcount:
+            self._delete(is_excess, clients)
+
+    def _delete(self, is_excess: ColumnElement[bool], clients: list[dict[str, Any]]) -> int:
+        statement = delete(MESSAGES).where(self._of_client(MESSAGES), is_excess)
+        return self._connection.execute(statement, [{"client": one["client"]} for one in clients]).rowcount
+
+    def _is_old_excess(self) -> ColumnElement[bool]:
+        own = MESSAGES.alias()
+        oldest_kept = (
+            select(own.c.log_offset)
+            .where(self._of_client(own))
+            .order_by(own.c.kafka_partition.desc(), own.c.client_id.desc(), own.c.log_offset.desc())
+            .offset(self._messages - 1)
+            .limit(1)
+            .scalar_subquery()
+        )
+        return MESSAGES.c.log_offset < oldest_kept
+
+    def _is_expiring_excess(self, until_ms: int) -> ColumnElement[bool]:
+        """A client's messages that expire by then, the earliest first, until the rest is within the limit."""
+
+        def expiring() -> Select[Any]:
+            own = MESSAGES.alias()
+            found = select(own.c.log_offset).where(self._of_client(own), own.c.expires_at_ms <= until_ms)
+            return found.order_by(own.c.expires_at_ms, own.c.log_offset)
+
+        queue = MESSAGES.alias()
+        beyond = select(queue.c.log_offset).where(self._of_client(queue)).offset(self._messages).subquery()
+        # Only a queue that has such a message is counted.
+        excess = case(
+            (expiring().exists(), select(func.count()).select_from(beyond).scalar_subquery()), else_=0
+        )
+        return MESSAGES.c.log_offset.in_(expiring().limit(select(excess).scalar_subquery()))
+
+    def _of_client(self, table: FromClause) -> ColumnElement[bool]:
+        return (table.c.kafka_partition == self._partition) & (table.c.client_id == bindparam("client"))

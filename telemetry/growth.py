@@ -1,0 +1,22 @@
+"""The rate at which a total grows, for status reports."""
+
+from __future__ import annotations
+
+import time
+
+_SHORTEST = 4.0  # seconds; a report is also written after each change, and must not hide a burst
+
+
+class Growth:
+    """Follows one total that starts at 0."""
+
+    def __init__(self) -> None:
+        self._at, self._total, self._rate = time.monotonic(), 0, 0.0
+
+    def per_second(self, total: int) -> float:
+        """The rate over about the last interval between reports."""
+        now = time.monotonic()
+        if now - self._at >= _SHORTEST:
+            self._rate = round((total - self._total) / (now - self._at), 1)
+            self._at, self._total = now, total
+        return self._rate

@@ -1,0 +1,154 @@
+"""Queues overflow a limit of a few messages. Each message then arrives once, or is counted as dropped (I23)."""
+
+import asyncio
+from collections import Counter
+from random import Random
+
+import pytest
+
+from contracts.persisted_record import EventKind
+from edge.gateway.matching.local import Subscription
+from stores import Limits, open_store
+from tests.coordinator.forwarding.harness import Edge
+from tests.coordinator.shares.test_dispatch import message
+from tests.stores.servers import running
+
+LIMIT = 6
+GROUP = "$share/g/a"
+
+
+@pytest.fixture(scope="module", params=["redis", "sqlite"])
+def server(request):
+    with running(request.param) as server:
+        yield server
+
+
+@pytest.fixture
+async def client(world, server, monkeypatch):
+    monkeypatch.setattr("coordinator.forwarding.overflows.INTERVAL", 0)
+    monkeypatch.setattr("coordinator.forwarding.catch_up._SLICE", 7)
+    monkeypatch.setattr("coordinator.forwarding.ranges._FOLLOWED", 3)
+    world.store.close()
+    world.store = open_store(**server.fresh(), limits=Limits(LIMIT))
+    world.move_partition()
+    return Client(world)
+
+
+class Client:
+    """It has a window of two, and its edge a buffer of four."""
+
+    def __init__(self, world):
+        self.world, self.edge = world, Edge(world, max_queued=4)
+        self.is_connected, self.sent = False, ()
+        self.plain, self.shared, self.acknowledged = [], [], Counter()
+
+    def publish(self, count, qos=1):
+        self.plain += self.world.route(count, qos)
+
+    def dispatch(self, count, qos=1):
+        for number in range(len(self.shared), len(self.shared) + count):
+            self.shared.append(b"shared %d" % number)
+            self.world.append(b"c", self.shared[-1], message(qos, f"1000001:{number}", GROUP))
+
+    async def connect(self):
+        self.edge.open(receive_maximum=2)
+        self.edge.local.add(self.edge.client, GROUP, Subscription(2))
+        self.edge.devices.attach(self.edge.client, self.sent)
+        self.is_connected = True
+        await self.world.run()
+
+    async def leave(self):
+        sent = await self.edge.disconnect()
+        self.is_connected, self.sent = False, self.sent if sent is None else sent
+
+    async def read(self, rounds):
+        for _ in range(rounds):
+            self.acknowledged.update(self.edge.acknowledge(await self.edge.next()))
+
+    async def drain(self):
+        self.acknowledged.update(await self.edge.drain())
+
+    async def look(self):
+        await self.world.run()  # in `INTERVAL`, a forwarder has time for this
+        self.world.forwarders[0].tick(asyncio.get_running_loop().time())
+        await self.world.run()
+
+    async def dropped(self):
+        for _ in range(3):
+            self.world.sink()
+            await self.look()
+        self.world.sink()
+        return self.world.store.counts().dropped
+
+
+async def test_what_a_connected_client_still_gets_is_not_counted(client):
+    await client.connect()
+    client.publish(30)
+    assert await client.dropped() == 0
+    await client.drain()
+    assert list(client.acknowledged) == client.plain
+    await client.leave()
+    assert (await client.dropped(), client.world.store.overflows(0)) == (0, {})
+
+
+@pytest.mark.parametrize("returns", [False, True])
+async def test_an_offline_clients_loss_is_counted_whether_or_not_it_returns(client, returns):
+    client.publish(30)
+    client.world.sink()
+    if returns:
+        await client.connect()
+    assert (await client.dropped(), client.world.store.overflows(0)) == (30 - LIMIT, {})
+
+
+@pytest.mark.parametrize("qos", [1, 2])
+async def test_a_member_that_returns_gets_all_shared_messages_in_order(client, qos):
+    await client.connect()
+    client.dispatch(40, qos)
+    await client.read(4)
+    await client.leave()
+    assert await client.dropped() == 0
+    await client.connect()
+    await client.drain()
+    assert list(client.acknowledged.elements()) == client.shared
+    if qos == 1:
+        await client.leave()  # which writes the PUBACKs that the edge has collected
+    assert (await client.dropped(), client.world.store.overflows(0)) == (0, {})
+
+
+async def test_a_new_session_gets_nothing_of_the_previous_ones_overflow(client):
+    client.dispatch(20)
+    client.world.sink()
+    client.world.event(EventKind.CLEARED)
+    await client.connect()
+    client.dispatch(1)
+    await client.drain()
+    assert list(client.acknowledged) == client.shared[-1:]
+
+
+@pytest.mark.parametrize("seed", range(9))
+async def test_each_message_arrives_once_or_is_counted(client, seed):
+    chance, qos = Random(seed), 1 + seed % 2
+    sources = [[client.publish], [client.dispatch], [client.publish, client.dispatch]][seed % 3]
+    for _ in range(50):
+        step = chance.choices(["publish", "sink", "look", "read", "toggle", "move"], [4, 4, 3, 4, 2, 1])[0]
+        if step == "publish":
+            chance.choice(sources)(chance.randrange(8), qos)
+        elif step == "sink":
+            client.world.sink()
+        elif step == "look":
+            await client.look()
+        elif step == "toggle":
+            await (client.leave() if client.is_connected else client.connect())
+        elif step == "move":
+            client.world.move_partition()
+            await client.world.run()
+        elif client.is_connected:
+            await client.read(chance.randrange(5))
+    if not client.is_connected:
+        await client.connect()
+    await client.drain()
+    await client.leave()
+    assert set(client.acknowledged.values()) == {1}
+    assert [one for one in client.acknowledged if one in client.shared] == client.shared
+    assert await client.dropped() == len(set(client.plain) - client.acknowledged.keys())
+    assert client.world.store.overflows(0) == {}
