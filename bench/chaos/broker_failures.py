@@ -13,7 +13,7 @@ from functools import partial
 from admin.demo.client import Client
 from bench.chaos.deployment import Deployment
 from bench.chaos.faults import KILL, STOP, TERMINATE, Fault, Injection
-from bench.chaos.history import CLOSED, NEVER
+from bench.chaos.history import CLOSED, KAFKA, NEVER, Failure
 from bench.chaos.plan import V5, Options
 from bench.chaos.recovery import Delivery, Exchange, measure_recovery
 from bench.chaos.run import Chaos, Outcome
@@ -39,7 +39,7 @@ _PROBE_TOPICS = 16  # enough to reach every partition
 class BrokerFailures(Chaos):
     """Clients stay connected and have wills; any disconnect, will, duplicate or restart fails the run.
 
-    The history has no failures, because that of one broker excuses nothing.
+    The history has no failures, because that of one broker excuses nothing but that delay.
     """
 
     def __init__(
@@ -94,6 +94,7 @@ class BrokerFailures(Chaos):
         cluster = self._cluster
         at = self._timeline.now()
         self._timeline.announce(f"{kind} kafka{broker}")
+        self.context.history.stalls.append(stall := Failure(KAFKA, f"kafka{broker}", at))
         if kind == STOP:
             cluster.signal(broker, signal.SIGSTOP)
             await asyncio.sleep(seconds)
@@ -104,9 +105,8 @@ class BrokerFailures(Chaos):
             await asyncio.to_thread(cluster.start, broker)
         await asyncio.to_thread(cluster.wait_in_sync)
         await asyncio.to_thread(cluster.elect_preferred_leaders)  # or it would lead nothing at its next fault
-        self._injections.append(
-            Injection(Fault("kafka", kind), f"kafka{broker}", at, self._timeline.now() - at)
-        )
+        stall.ended_at = self._timeline.now()
+        self._injections.append(Injection(Fault("kafka", kind), stall.component, at, stall.ended_at - at))
 
     async def _probe(self, witness: Client) -> None:
         def record(sent_at: float, done: asyncio.Future[int]) -> None:

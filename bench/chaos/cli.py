@@ -20,9 +20,9 @@ from admin.stack.embedded import StackOptions, embedded_stack
 from bench.chaos.backup import restore_backup
 from bench.chaos.broker_failures import BrokerFailures
 from bench.chaos.deployment import Deployment, relayed_stack, targets_of
-from bench.chaos.faults import schedule
+from bench.chaos.faults import FLEET_STORM, schedule
 from bench.chaos.kafka_dump import dump_kafka
-from bench.chaos.plan import GATEWAY_SETTINGS, Options
+from bench.chaos.plan import GATEWAY_SETTINGS, SMALL_SETTINGS, Options
 from bench.chaos.report import (
     closing_line,
     faults_table,
@@ -82,10 +82,23 @@ def chaos(
     storm_devices: Annotated[
         int, typer.Option(min=0, help="Devices in the run's storm; 0 leaves it out.")
     ] = Options.storm_devices,
+    small_limits: Annotated[
+        bool,
+        typer.Option(
+            "--small-limits",
+            help="Let queues and windows overflow, and check the counts of dropped messages.",
+        ),
+    ] = False,
+    keep: Annotated[
+        bool, typer.Option("--keep", help="Keep the data folder, with history.json, even if the run passes.")
+    ] = False,
     history: Annotated[
         Path | None,
         typer.Option(
-            "--judge", exists=True, dir_okay=False, help="Only judge the history.json of a failed run."
+            "--judge",
+            exists=True,
+            dir_okay=False,
+            help="Only judge a run's history.json, which may be an .xz file.",
         ),
     ] = None,
     out: Annotated[Path, typer.Option(help="The report as JSON.", metavar="FILE")] = Path(
@@ -99,11 +112,21 @@ def chaos(
     """
     if cluster and (fault or backup):
         raise typer.BadParameter("--cluster has a fixed list of faults: omit --fault and --backup.")
+    if small_limits and (cluster or backup or str(FLEET_STORM) in (fault or ())):
+        raise typer.BadParameter(
+            f"--small-limits drops what --cluster, --backup and {FLEET_STORM} require: run them separately."
+        )
     console = Console(width=None if sys.stdout.isatty() else 160, highlight=False, markup=False, emoji=False)
     if history:
         raise typer.Exit(0 if _judge(history, console) else 1)
     options = Options(
-        seed, duration, rate=rate, faults=fault or (), backup=backup, storm_devices=storm_devices
+        seed,
+        duration,
+        rate=rate,
+        faults=fault or (),
+        backup=backup,
+        storm_devices=0 if small_limits else storm_devices,
+        small_limits=small_limits,
     )
     try:
         schedule(options, targets_of(gateways, edges))
@@ -122,11 +145,11 @@ def chaos(
     )
     holds = False
     try:
-        holds = _run(stack_options, options, console, out, on_cluster=cluster)
+        holds = _run(stack_options, options, console, out, on_cluster=cluster, keep=keep)
     except AdminError as error:
         console.print(str(error), style="red")
     finally:
-        if holds:
+        if holds and not keep:
             shutil.rmtree(data, ignore_errors=True)
         else:
             console.print(f"Kept the data, logs and timeline in {data}.")
@@ -135,7 +158,13 @@ def chaos(
 
 
 def _run(
-    stack_options: StackOptions, options: Options, console: Console, out: Path, *, on_cluster: bool
+    stack_options: StackOptions,
+    options: Options,
+    console: Console,
+    out: Path,
+    *,
+    on_cluster: bool,
+    keep: bool,
 ) -> bool:
     data = stack_options.data
     with closing(Timeline(data / "logs" / "timeline.log", console.out)) as timeline:
@@ -149,10 +178,13 @@ def _run(
                 )
                 run: Chaos = BrokerFailures(deployment, options, timeline, cluster)
             else:
-                deployment = resources.enter_context(relayed_stack(stack_options, timeline.announce))
+                variables = SMALL_SETTINGS if options.small_limits else None
+                deployment = resources.enter_context(
+                    relayed_stack(stack_options, timeline.announce, variables)
+                )
                 run = Chaos(deployment, options, timeline)
             outcome = uvloop.run(run.run())
-            if not outcome.holds or options.backup:  # This Kafka is gone when the backup is judged.
+            if keep or not outcome.holds or options.backup:  # This Kafka is gone when the backup is judged.
                 write_history(outcome.history, data / "history.json")
                 dump_kafka(deployment.stack.connection, data / "records", timeline.announce)
         if backup := outcome.history.backup:
@@ -175,7 +207,7 @@ def _judge(file: Path, console: Console) -> bool:
     try:
         history = read_history(file)
     except ValueError:
-        problem = f"{file} is no history: give the history.json in a failed run's data folder."
+        problem = f"{file} is no history: give the history.json in a run's data folder."
         raise typer.BadParameter(problem, param_hint="--judge") from None
     verdict = judge(history)
     console.print(verdict_table(verdict))

@@ -36,6 +36,8 @@ class RunContext:
     """The seconds that a fault adds to every Kafka request. Clients wait longer accordingly."""
     least_pause: float = 0.0
     """Slows all subscribers with Receive Maximum 1 down to one message in so many seconds."""
+    present: set[str] = field(default_factory=set)
+    """The clients that are connected and not about to leave."""
     draining: asyncio.Event = field(default_factory=asyncio.Event)
     """Set after the last fault: clients stop publishing, and offline ones reconnect."""
 

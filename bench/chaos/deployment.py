@@ -65,15 +65,17 @@ def targets_of(gateways: int, edges: int) -> dict[str, list[str]]:
 
 
 @contextmanager
-def relayed_stack(options: StackOptions, on_event: Callable[[str], None]) -> Iterator[Deployment]:
-    """Run an embedded stack with relays and spools. Raises as `embedded_stack` does."""
+def relayed_stack(
+    options: StackOptions, on_event: Callable[[str], None], variables: Mapping[str, str] | None = None
+) -> Iterator[Deployment]:
+    """Run an embedded stack with relays and spools, and `variables` for each part. Raises as `embedded_stack` does."""
     targets = targets_of(options.gateways, options.edges)
     spools = {edge: [1] for edge in targets["spool"]} | {edge: [1, 2] for edge in targets["spool-qos2"]}
     relays: dict[str, KafkaRelay] = {}
     parts: dict[str, Part] = {}
 
     def customize(part: Part) -> Part:
-        command, environment = list(part.command), dict(part.environment)
+        command, environment = list(part.command), {**part.environment, **(variables or {})}
         address = command.index("--kafka") + 1
         relays[part.name] = running_relays.enter_context(KafkaRelay(command[address]))
         command[address] = relays[part.name].bootstrap

@@ -22,6 +22,9 @@ ROLES = GATEWAY, EDGE, ROUTER, SINK, KAFKA, STORE = "gateway", "edge", "router",
 DROPPED, DISCONNECTED, ABANDONED = "dropped", "disconnected", "abandoned"
 """How a client ends a connection: with a TCP reset, with DISCONNECT, or by leaving it open and unread."""
 CLOSED = "closed by the gateway or a keep-alive timeout"
+OVERFLOWED = f"{CLOSED} (0x97)"
+"""How the gateway ends an MQTT 5 client's clean session whose queue is full."""
+GIVEN_UP = "given up before the CONNACK"
 
 _PAYLOAD_BYTES = 68
 
@@ -35,6 +38,28 @@ class Node:
     is_edge: bool = False
     spools: tuple[int, ...] = ()
     """The QoS levels of persistent sessions that it acknowledges from its spool."""
+
+
+@dataclass(frozen=True)
+class Limits:
+    """The cluster's limits for one client, in messages. The defaults are the broker's."""
+
+    stored: int = 10_000
+    """The sink's `--limit`: the queue of an offline DEVICE, or of a share group without a connected member."""
+    in_flight: int = 1_000
+    queued: int = 10_000
+    """Behind the in-flight window, in a node's memory."""
+
+
+@dataclass(frozen=True)
+class DropCounts:
+    """What the cluster had counted as dropped by some time."""
+
+    at: float
+    store: int
+    """By the limit `stored`."""
+    counters: dict[str, int]
+    """Those of the nodes, routers and sinks, each summed over all their processes."""
 
 
 @dataclass(slots=True)
@@ -130,6 +155,8 @@ class Arrival:
     """An index into the session's connections."""
     retain: bool = False
     dup: bool = False
+    pause: float = 0.0
+    """The seconds for which the client then read nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,6 +182,8 @@ class Session:
     connections: list[Connection] = field(default_factory=list)
     changes: list[Change] = field(default_factory=list)
     arrivals: list[Arrival] = field(default_factory=list)
+    receive_maximum: int | None = None
+    is_application: bool = False
 
     @property
     def ended_at(self) -> float:
@@ -211,6 +240,15 @@ class History:
     backup: Backup | None = None
     presence: list[PresenceArrival] | None = None
     """None if the run does not check it."""
+    stalls: list[Failure] = field(default_factory=list)
+    """Events that may delay messages and excuse nothing else: a storm, or the failure of one Kafka broker of three."""
+    limits: Limits = Limits()
+    drops: list[DropCounts] | None = None
+    """In the order of time; None if the run does not check them."""
+
+    def window(self, session: Session) -> int:
+        """The most messages that a session can have been sent without having acknowledged them."""
+        return min(session.receive_maximum or self.limits.in_flight, self.limits.in_flight)
 
     def identify(self, topic: str, payload: bytes) -> Message | None:
         """The message or will with exactly this topic and payload."""

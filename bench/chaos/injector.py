@@ -99,7 +99,9 @@ class Injector:
             injection = Injection(fault, await self._choose_component(fault), timeline.now())
             timeline.announce(str(injection))
             failure = Failure(fault.role, injection.component, injection.at)
-            if fault.kind not in (REMOVE, STORM):  # Normal events excuse nothing.
+            if fault.kind == STORM:
+                self._context.history.stalls.append(failure)
+            elif fault.kind != REMOVE:  # A normal procedure excuses nothing.
                 self._context.history.failures.append(failure)
             await self._inject(injection)
             timeline.record(f"{injection} is lifted")

@@ -7,7 +7,7 @@ from dataclasses import KW_ONLY, dataclass, replace
 from itertools import product
 from random import Random
 
-from bench.chaos.history import Node
+from bench.chaos.history import Limits, Node
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.formats.topics import parse_share
@@ -19,6 +19,15 @@ WILLS = "wills"
 _APPLICATION = "app-"
 GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*", "SLUICEMQ_PRESENCE": "true"}
 """Identifies APPLICATION clients by their id, and switches presence on."""
+SMALL_LIMITS = Limits(stored=20, in_flight=10, queued=50)
+"""The usual traffic overflows these within seconds."""
+SMALL_SETTINGS = {
+    "MQTT_PERSISTENT_SESSION_DEVICE_PERSISTED_MESSAGES_LIMIT": str(SMALL_LIMITS.stored),
+    "MQTT_MAX_IN_FLIGHT_MSGS": str(SMALL_LIMITS.in_flight),
+    "MQTT_MAX_QUEUED_MSGS": str(SMALL_LIMITS.queued),
+    "MQTT_MAX_QUEUED_BYTES": "4608",  # a little more than a full queue, and less than a forwarder's records of it
+}
+"""For every component."""
 _GROUPS = 4
 """Publishers are divided into groups, so that subscribers receive different messages."""
 RETAINED_FILTER = "state/#"
@@ -59,6 +68,8 @@ class Options:
     """Letters and digits that set its client ids and topics apart from those of earlier runs on the same cluster."""
     presence: bool = False
     """Whether to check presence. The cluster must publish it and accept any user name, and have no load balancer."""
+    small_limits: bool = False
+    """Whether the cluster has `SMALL_SETTINGS`. More clients then overflow their queues, and drops are checked."""
 
     def scoped(self, filter: str) -> str:
         """A topic or filter, which may be shared, in the run's namespace."""
@@ -87,11 +98,23 @@ class ClientPlan:
     has_will: bool = False
     pause: float | None = None
     """If set, it has Receive Maximum 1 and waits so many seconds before it acknowledges the next message."""
+    partner: str | None = None
+    """A client with which it takes turns: it leaves only while that one is connected."""
+
+    @property
+    def is_application(self) -> bool:
+        """Whether its type is APPLICATION."""
+        return self.name.startswith(_APPLICATION)
+
+    @property
+    def receive_maximum(self) -> int | None:
+        """For its CONNECT."""
+        return None if self.pause is None else 1
 
     @property
     def user_name(self) -> str:
         """Its client type, because a cluster with passwords takes the type from the credentials."""
-        return "APPLICATION" if self.name.startswith(_APPLICATION) else "DEVICE"
+        return "APPLICATION" if self.is_application else "DEVICE"
 
 
 @dataclass(frozen=True)
@@ -132,8 +155,14 @@ def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan
     """All clients of a run."""
     plans = [_in_namespace(options, plan) for plan in _plans(options, nodes)]
     if options.presence:
-        plans.append(PresencePlan(f"device-presence{options.namespace}", V5, PRESENCE, 1, online=_LONG))
+        name = _witness(options, f"presence{options.namespace}")
+        plans.append(PresencePlan(name, V5, PRESENCE, 1, online=_LONG))
     return plans
+
+
+def _witness(options: Options, subject: str) -> str:
+    """The name of a subscriber that must miss nothing. An APPLICATION's queue has no limit."""
+    return (_APPLICATION if options.small_limits else "device-") + subject
 
 
 def _in_namespace(options: Options, plan: ClientPlan) -> ClientPlan:
@@ -142,12 +171,15 @@ def _in_namespace(options: Options, plan: ClientPlan) -> ClientPlan:
     elif isinstance(plan, SubscriberPlan):
         changes = tuple((options.scoped(filter), qos) for filter, qos in plan.changes)
         plan = replace(plan, filter=options.scoped(plan.filter), changes=changes)
-    return replace(plan, name=plan.name + options.namespace)
+    partner = plan.partner and plan.partner + options.namespace
+    return replace(plan, name=plan.name + options.namespace, partner=partner)
 
 
 def _plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
     plans = [*_steady_subscribers(), *_publishers(options.publishers, nodes)]
-    witness = SubscriberPlan("device-wills", V5, f"{WILLS}/#", 2, online=_LONG)
+    witness = SubscriberPlan(_witness(options, "wills"), V5, f"{WILLS}/#", 2, online=_LONG)
+    if options.small_limits:
+        plans += _overflowing(options)
     if options.is_roaming:
         return [*plans, *_members(), *_changers(), *_retained_readers(), *_delayed(), *_with_wills(), witness]
     plans += [  # Groups of one member, which must get everything as long as it stays connected.
@@ -220,6 +252,27 @@ def _members() -> Iterator[ClientPlan]:
         yield SubscriberPlan(
             f"member-mixed-{qos}", version, group, qos, is_persistent=False, changes=_rejoining(group, qos)
         )
+
+
+def _overflowing(options: Options) -> Iterator[ClientPlan]:
+    """Clients that read less than half of what they are sent, and a witness for the delayed messages."""
+    pause, group = 2 / options.rate, f"$share/rolling/{_ROOT}/2/+/q1"
+    for number in (0, 1):  # A rolling restart: each passes its backlog to the other.
+        yield SubscriberPlan(
+            f"member-rolling-{number}",
+            V5,
+            group,
+            1,
+            pause=pause,
+            online=(8.0, 16.0),
+            offline=(1.0, 4.0),
+            partner=f"member-rolling-{1 - number}",
+        )
+    yield SubscriberPlan("device-behind", V5, f"{_ROOT}/3/+/q1", 1, pause=pause, online=(15.0, 30.0))
+    yield SubscriberPlan(
+        "clean-behind", V5, f"{_ROOT}/0/#", 1, is_persistent=False, pause=pause, online=(15.0, 30.0)
+    )
+    yield SubscriberPlan(_witness(options, "delayed"), V4, "later/#", 2, online=_LONG)
 
 
 def _rejoining(filter: str, qos: int) -> tuple[tuple[str, int | None], ...]:

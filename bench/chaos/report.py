@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import lzma
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import asdict, replace
@@ -121,5 +122,9 @@ def write_history(history: History, file: Path) -> None:
 
 
 def read_history(file: Path) -> History:
-    """Load what `write_history` saved. Raises `ValueError` for anything else."""
-    return TypeAdapter(History).validate_python(json.loads(file.read_text()))
+    """Load what `write_history` saved, also after `xz`. Raises `ValueError` for anything else."""
+    try:
+        content = lzma.decompress(file.read_bytes()) if file.suffix == ".xz" else file.read_bytes()
+    except lzma.LZMAError as error:
+        raise ValueError(str(error)) from None
+    return TypeAdapter(History).validate_python(json.loads(content))

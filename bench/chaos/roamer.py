@@ -10,12 +10,13 @@ from functools import partial
 from typing import Any
 
 from admin.demo.client import Client, ConnectionLostError, new_session
-from bench.chaos.context import RunContext
+from bench.chaos.context import RunContext, until
 from bench.chaos.history import (
     ABANDONED,
     CLOSED,
     DISCONNECTED,
     DROPPED,
+    GIVEN_UP,
     Arrival,
     Connection,
     Message,
@@ -32,6 +33,10 @@ _ROUND_TRIPS = 20
 """Added to that while Kafka is slow: a CONNECT at an edge needs 14 in series."""
 _SESSION_EXPIRY = 86_400  # seconds; longer than any run
 _RETRY_SECONDS = 0.3
+_GIVING_UP = 0.15
+"""The share of a roaming client's CONNECTs that it abandons."""
+_PATIENCE = (0.0, 0.002, 0.02, 0.1)
+"""Seconds after which it does: before the node has read the CONNECT, while the session moves, or just afterwards."""
 
 
 class Roamer:
@@ -52,7 +57,7 @@ class Roamer:
         self._choice = context.options.random(plan.name)
         self._attempts = 0
         self._is_retrying = False
-        self._session = Session(plan.name, plan.is_persistent)
+        self._session = self._new_session()
         self._flows = new_session()
         self._latest: Client | None = None
         self._abandoned: list[Client] = []
@@ -76,9 +81,12 @@ class Roamer:
         while True:
             client = self.client = await self._connect_anywhere()
             self._moving.clear()
+            self._context.present.add(self.name)
             async with asyncio.TaskGroup() as group:
                 working = group.create_task(self._work(client))
                 await self._stay(client)
+                await self._await_turn(client)
+                self._context.present.discard(self.name)
                 working.cancel()
             self.client = None
             await self._leave(client)
@@ -111,10 +119,11 @@ class Roamer:
         self._timeline.record(f"{self._label} {event}")
 
     def _receive(self, packet: Publish) -> None:
-        record_arrival(self._context, self._session, self._label, packet)
-        if self.plan.pause is None or self._context.draining.is_set():
-            return
-        if self._latest and (pause := max(self.plan.pause, self._context.least_pause)):
+        pause = 0.0
+        if self.plan.pause is not None and not self._context.draining.is_set():
+            pause = max(self.plan.pause, self._context.least_pause)
+        record_arrival(self._context, self._session, self._label, packet, pause)
+        if self._latest and pause:
             self._latest.pause_reading()  # The next message waits in the socket, unacknowledged.
             asyncio.get_running_loop().call_later(pause, self._latest.resume_reading)
 
@@ -149,11 +158,25 @@ class Roamer:
         self._is_retrying = False
         while True:
             try:
+                if self._context.is_roaming and self._choice.random() < _GIVING_UP:
+                    await self._give_up(self._choice.choice(self._destinations()))
                 return await self._connect(self._choice.choice(self._destinations()))
             except (ConnectionLostError, OSError) as error:
                 self._ended(f"failed: {error!r}")
                 self._is_retrying = True
                 await asyncio.sleep(_RETRY_SECONDS)
+
+    async def _give_up(self, node: str) -> None:
+        """Send a CONNECT, and close the connection without reading the answer."""
+        connection = self._begin(node)
+        client = Client(self._connect_packet(connection, 0), self._receive)
+        client.ignore()
+        await self._dial(client, connection)
+        try:
+            await asyncio.sleep(self._choice.choice(_PATIENCE))
+        finally:
+            client.drop()
+        self._ended(GIVEN_UP)
 
     async def _connect(self, node: str) -> Client:
         connection = self._begin(node)
@@ -184,23 +207,29 @@ class Roamer:
         if self.plan.is_persistent and self._session.connections:
             self._session.connections.append(connection)
         else:
-            self._session = Session(self.name, self.plan.is_persistent, [connection])
+            self._session = self._new_session(connection)
             self._history.sessions.append(self._session)
         self._record(f"CONNECT will={connection.will}" if connection.will else "CONNECT")
         return connection
 
+    def _new_session(self, *connections: Connection) -> Session:
+        plan = self.plan
+        return Session(
+            plan.name,
+            plan.is_persistent,
+            list(connections),
+            receive_maximum=plan.receive_maximum,
+            is_application=plan.is_application,
+        )
+
+    def _connect_packet(self, connection: Connection, keep_alive: int) -> Connect:
+        return connect_packet(self.plan, keep_alive, connection.will, self._context.password, connection.user)
+
     def _timeout(self) -> float:
         return _TIMEOUT * (2 if self._is_retrying else 1) + _ROUND_TRIPS * self._context.round_trip
 
-    async def _open(self, connection: Connection) -> Client:
-        keep_alive = self._choice.choice((0, 5))  # Only some clients detect a frozen gateway.
-        packet = connect_packet(
-            self.plan, keep_alive, connection.will, self._context.password, connection.user
-        )
+    async def _dial(self, client: Client, connection: Connection) -> None:
         node, loop = self._history.nodes[self.node], asyncio.get_running_loop()
-        client = self._latest = Client(
-            packet, self._receive, self._flows if self.plan.is_persistent else None
-        )
         client.ended.add_done_callback(partial(self._closed, connection, self._label))
         async with asyncio.timeout(self._timeout()):  # A lost host refuses no connection.
             transport, _ = await loop.create_connection(
@@ -208,8 +237,14 @@ class Roamer:
             )
         if opened := transport.get_extra_info("socket"):  # Nor does it close an abandoned one.
             opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+
+    async def _open(self, connection: Connection) -> Client:
+        keep_alive = self._choice.choice((0, 5))  # Only some clients detect a frozen gateway.
+        flows = self._flows if self.plan.is_persistent else None
+        client = self._latest = Client(self._connect_packet(connection, keep_alive), self._receive, flows)
+        await self._dial(client, connection)
         # Cancelling the wait instead could miss a simultaneous CONNACK, and the messages resent after it.
-        timeout = loop.call_later(self._timeout(), client.drop)
+        timeout = asyncio.get_running_loop().call_later(self._timeout(), client.drop)
         try:
             await client.connected
         finally:
@@ -227,6 +262,10 @@ class Roamer:
                     return
         finally:
             moving.cancel()
+
+    async def _await_turn(self, client: Client) -> None:
+        if partner := self.plan.partner:
+            await until(lambda: partner in self._context.present or client.ended.done())
 
     async def _leave(self, client: Client) -> None:
         if client.ended.done():
@@ -254,7 +293,7 @@ def connect_packet(
     """A client's CONNECT. `user` is its user name if it has no password."""
     properties = Properties(
         session_expiry_interval=_SESSION_EXPIRY if plan.is_persistent else None,
-        receive_maximum=None if plan.pause is None else 1,
+        receive_maximum=plan.receive_maximum,
     )
     return Connect(
         plan.name,
@@ -268,7 +307,9 @@ def connect_packet(
     )
 
 
-def record_arrival(context: RunContext, session: Session, label: str, packet: Publish) -> None:
+def record_arrival(
+    context: RunContext, session: Session, label: str, packet: Publish, pause: float = 0.0
+) -> None:
     """Add a PUBLISH on a session's latest connection to the history and the timeline."""
     message, now = context.history.identify(packet.topic, packet.payload), context.timeline.now()
     context.timeline.record(
@@ -277,7 +318,7 @@ def record_arrival(context: RunContext, session: Session, label: str, packet: Pu
     )
     number, connection = message.number if message else -1, len(session.connections) - 1
     session.arrivals.append(
-        Arrival(packet.topic, number, packet.qos, now, connection, packet.retain, packet.dup)
+        Arrival(packet.topic, number, packet.qos, now, connection, packet.retain, packet.dup, pause)
     )
     if message and not packet.retain:
         message.delivered_at = min(message.delivered_at, now)

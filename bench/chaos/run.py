@@ -11,10 +11,11 @@ from bench.chaos.commands import sluicemq
 from bench.chaos.components import Components
 from bench.chaos.context import RunContext
 from bench.chaos.deployment import Deployment
+from bench.chaos.drop_counts import watch_drops
 from bench.chaos.faults import Injection
 from bench.chaos.history import History
 from bench.chaos.injector import Injector
-from bench.chaos.plan import APPLICATIONS_FILTER, Options
+from bench.chaos.plan import APPLICATIONS_FILTER, SMALL_LIMITS, Options
 from bench.chaos.timeline import Timeline
 from bench.chaos.verdict import Verdict, judge
 from bench.chaos.workload import Workload
@@ -46,7 +47,10 @@ class Chaos:
     """A run in which single components and their Kafka links fail."""
 
     def __init__(self, deployment: Deployment, options: Options, timeline: Timeline) -> None:
-        self.context = RunContext(replace(options, presence=True), timeline, History(deployment.nodes))
+        history = History(deployment.nodes)
+        if options.small_limits:
+            history.limits, history.drops = SMALL_LIMITS, []
+        self.context = RunContext(replace(options, presence=True), timeline, history)
         self._deployment = deployment
         self._timeline = timeline
         self._components = Components(deployment.stack, timeline)
@@ -55,9 +59,11 @@ class Chaos:
 
     async def run(self) -> Outcome:
         """Run to the end, or until the broker fails to recover. A backup is not restored yet."""
-        offline = self.context.history.offline
-        links = [self._components.watch_link(edge, offline) for edge in self._deployment.spools]
-        watching = [asyncio.create_task(watch) for watch in (self._components.watch(), *links)]
+        history = self.context.history
+        watches = [self._components.watch_link(edge, history.offline) for edge in self._deployment.spools]
+        if history.drops is not None:
+            watches.append(watch_drops(self._deployment.stack, self._timeline, history.drops))
+        watching = [asyncio.create_task(watch) for watch in (self._components.watch(), *watches)]
         try:
             await self._prepare()
             await self._workload.run(self._inject_faults)

@@ -21,8 +21,8 @@ class Timeline:
         self._began_at = time.monotonic()
 
     def now(self) -> float:
-        """Seconds since the run began."""
-        return time.monotonic() - self._began_at
+        """Seconds since the run began, to the microsecond: more digits would only enlarge a saved history."""
+        return round(time.monotonic() - self._began_at, 6)
 
     def record(self, event: str, *, is_shown: bool = False) -> None:
         """Log an event."""

@@ -49,8 +49,9 @@ class Publisher(Roamer):
         """Publish on each topic in turn, until the final drain."""
         options, turn = self._context.options, 0
         period = _BURST / (options.rate * self.plan.pace)
+        window = min(options.window, self._history.limits.in_flight)
         while not self._context.draining.is_set():
-            for _ in range(min(_BURST, options.window - len(self._in_flight))):
+            for _ in range(min(_BURST, window - len(self._in_flight))):
                 turn += self.publish_next(*self.plan.topics[turn % len(self.plan.topics)])
             now = self._timeline.now()
             await asyncio.sleep((round(now / period) + 1) * period - now)
