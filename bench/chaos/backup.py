@@ -15,10 +15,11 @@ from admin.stack.gateway import MqttAddress
 from admin.stack.kafka import running_kafka
 from bench.chaos.commands import sluicemq
 from bench.chaos.context import RunContext, until
-from bench.chaos.history import Backup, Connection, Session
+from bench.chaos.history import Backup, Connection, History, Session
 from bench.chaos.plan import GATEWAY_SETTINGS, RETAINED_FILTER, V5, ClientPlan, client_plans
 from bench.chaos.roamer import Roamer, connect_packet, record_arrival
 from bench.chaos.verdict.backup import check_backup
+from bench.chaos.verdict.receivers import Evidence
 from bench.chaos.verdict.subscriptions import share_members
 from bench.relay import KafkaRelay
 from edge.mqtt.packets import Subscription
@@ -96,6 +97,10 @@ async def restore_backup(context: RunContext, backup: Backup, data: Path) -> Non
                 await _collect(context, backup, stack.mqtt[0])
 
 
+def _awaits_anything(history: History) -> bool:
+    return any(case.due_at and not case.causes for case in check_backup(Evidence(history)))
+
+
 async def _collect(context: RunContext, backup: Backup, address: MqttAddress) -> None:
     async def connect(plan: ClientPlan) -> Client:
         connection = Connection(address.node, context.timeline.now())
@@ -112,5 +117,5 @@ async def _collect(context: RunContext, backup: Backup, address: MqttAddress) ->
         await asyncio.gather(*(connect(plan) for plan in plans if plan.is_persistent))
         reader = await connect(ClientPlan("reader", V5, is_persistent=False))
         await reader.subscribe(Subscription(RETAINED_FILTER, 1))
-        while any(case.due_at for case in check_backup(context.history)):  # noqa: ASYNC110 - it spans all clients
+        while _awaits_anything(context.history):  # noqa: ASYNC110 - it spans all clients
             await asyncio.sleep(_POLL_SECONDS)

@@ -14,6 +14,7 @@ from contracts.state_record import ComponentState, GatewayState, RouterState, Si
 from kafkaio import KafkaException
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.errors import KafkaNotReadyError
 from stores import StoreError, open_store
 
@@ -52,14 +53,14 @@ def _prefixed(component: str, dropped: Mapping[str, int]) -> dict[str, int]:
 
 async def watch_drops(stack: Stack, timeline: Timeline, readings: list[DropCounts]) -> None:
     """Add a reading every few seconds, until cancelled."""
-    totals, topic, positions = Totals(), stack.topics.state, Counter[int]()
+    totals, topic, positions = Totals(), stack.topics.states, Counter[int]()
     offsets, reader = Offsets(stack.connection), RangeReader(stack.connection, timeout=_TIMEOUT)
 
     def read() -> DropCounts:
         at = timeline.now()
         for partition, end in offsets.ends(topic, offsets.partition_count(topic)).items():
             for record in reader.records(topic, partition, positions[partition], end):
-                if record.value() is not None:
+                with suppress(RecordError):  # The topic also has tombstones, and keys of other kinds.
                     totals.add(decode(record.key(), record.value()))
             positions[partition] = end
         with closing(open_store(str(stack.store))) as store:

@@ -108,6 +108,8 @@ class Message:
         """
         if self.number >= other.number:
             return False
+        if self.delivered_at < other.sent_at:
+            return True
         if self.delay and self.acknowledged_at + CLOCK_ERROR > other.sent_at:
             return False
         return self.spooled_by is None or all(node == self.spooled_by for node in other.sent_through)
@@ -205,9 +207,14 @@ class Failure:
     began_at: float
     ended_at: float = NEVER
 
+    @property
+    def over_at(self) -> float:
+        """The end of its aftermath."""
+        return self.ended_at + AFTERMATH
+
     def reaches(self, start: float, end: float) -> bool:
         """Whether it or its aftermath overlaps a period."""
-        return self.began_at <= end and start <= self.ended_at + AFTERMATH
+        return self.began_at <= end and start <= self.over_at
 
 
 @dataclass
@@ -257,12 +264,6 @@ class History:
         if digits.isdigit() and int(digits) < len(messages) and messages[int(digits)].payload == payload:
             return messages[int(digits)]
         return None
-
-    def may_be_offline(self, node: str, start: float, end: float) -> bool:
-        """Whether a node is a spooling edge that was offline in a period, or failed and could not say so."""
-        return bool(self.nodes[node].spools) and any(
-            one.component == node and one.reaches(start, end) for one in (*self.offline, *self.failures)
-        )
 
     def failed(self, start: float, end: float, roles: Container[str], node: str = "") -> list[Failure]:
         """The failures of these roles, and of this node, that reach into a period."""

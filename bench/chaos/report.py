@@ -49,14 +49,17 @@ def recovery_table(injections: Sequence[Injection]) -> Table:
 def verdict_table(verdict: Verdict) -> Table:
     """A row for each guarantee."""
     counts = (Column(name, justify="right") for name in ("checked", "violations"))
-    table = Table("guarantee", *counts, "cases", "documented exceptions")
+    table = Table("guarantee", *counts, "cases", "excused: cases, events, most for one event of its bound")
     for guarantee, row in verdict.rows.items():
         table.add_row(
             guarantee,
             f"{row.checked.total():,}",
             f"{len(row.violations):,}",
             _listed(row.checked),
-            _listed(row.excused),
+            "\n".join(
+                f"{excuse}: {one.cases:,}, {one.events:,}, {one.most:,} of {one.bound:,}"
+                for excuse, one in row.coverage.items()
+            ),
             style="bold red" if row.violations or not row.checked else None,
         )
     return table
@@ -103,7 +106,12 @@ def as_json(outcome: Outcome) -> dict[str, Any]:
         "injections": [asdict(injection) for injection in outcome.injections],
         "published": _published(outcome),
         "guarantees": {
-            guarantee: {"checked": row.checked, "excused": row.excused, "violations": len(row.violations)}
+            guarantee: {
+                "checked": row.checked,
+                "excused": row.excused,
+                "coverage": {excuse: one._asdict() for excuse, one in row.coverage.items()},
+                "violations": len(row.violations),
+            }
             for guarantee, row in outcome.verdict.rows.items()
         },
         "violations": outcome.violations,

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from collections import Counter
-from itertools import chain
+from collections.abc import Iterable
 
 from bench.chaos.history import History
 from bench.chaos.verdict.backup import check_backup
-from bench.chaos.verdict.cases import Guarantee, Row, Verdict
+from bench.chaos.verdict.cases import Case, Guarantee, Row, Verdict
 from bench.chaos.verdict.connections import check_sessions, check_wills
 from bench.chaos.verdict.deliveries import check_acknowledgements, check_deliveries
+from bench.chaos.verdict.drops import check_drops
+from bench.chaos.verdict.duplicates import check_duplicates
+from bench.chaos.verdict.excuses import Cause
+from bench.chaos.verdict.losses import check_losses
+from bench.chaos.verdict.order import check_order
 from bench.chaos.verdict.presence import check_presence
+from bench.chaos.verdict.receivers import Evidence
 from bench.chaos.verdict.retained import check_retained
 from bench.chaos.verdict.shares import check_shares
 
@@ -19,6 +25,9 @@ __all__ = ["Guarantee", "Verdict", "judge"]
 _CHECKS = (
     check_acknowledgements,
     check_deliveries,
+    check_losses,
+    check_duplicates,
+    check_order,
     check_shares,
     check_retained,
     check_wills,
@@ -30,10 +39,20 @@ _CHECKS = (
 
 def judge(history: History) -> Verdict:
     """Apply every check. What was not yet due when a run was aborted is left out."""
-    is_restored = history.backup is not None and history.backup.restored
-    applies = {Guarantee.BACKUP: bool(is_restored), Guarantee.PRESENCE: history.presence is not None}
-    rows = {one: Row() for one in Guarantee if applies.get(one, True)}
-    for case, count in Counter(chain.from_iterable(check(history) for check in _CHECKS)).items():
-        if case.due_at <= history.aborted_at:
-            rows[case.guarantee].add(case, count)
+    applies = {
+        Guarantee.BACKUP: bool(history.backup and history.backup.restored),
+        Guarantee.PRESENCE: history.presence is not None,
+        Guarantee.DROPS: history.drops is not None,
+    }
+    rows, used = {one: Row() for one in Guarantee if applies.get(one, True)}, Counter[Cause]()
+
+    def add(cases: Iterable[Case]) -> None:
+        for case, count in Counter(cases).items():
+            if case.due_at <= history.aborted_at:
+                rows[case.guarantee].add(case, count, used)
+
+    evidence = Evidence(history)
+    for check in _CHECKS:
+        add(check(evidence))
+    add(check_drops(evidence, used))
     return Verdict(rows)

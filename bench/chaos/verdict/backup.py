@@ -7,16 +7,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bench.chaos.history import NEVER, Backup, History, Message, Session
+from bench.chaos.history import NEVER, Backup, Message, Session
 from bench.chaos.verdict.cases import Case, Guarantee
-from bench.chaos.verdict.retained import LATE_PUBLISH, may_replace
-from bench.chaos.verdict.shares import copies_of
+from bench.chaos.verdict.excuses import Cause, Excuse
+from bench.chaos.verdict.health import IN_TRANSIT
+from bench.chaos.verdict.receivers import Evidence
+from bench.chaos.verdict.repeats import copies_of
+from bench.chaos.verdict.retained import replacing
 from bench.chaos.verdict.subscriptions import receptions, share_groups, share_members
 
 
-def check_backup(history: History) -> Iterator[Case]:
+def check_backup(evidence: Evidence) -> Iterator[Case]:
     """Check the sessions, their queues and the retained values, once the backup has been restored."""
-    backup = history.backup
+    history, backup = evidence.history, evidence.history.backup
     if backup is None or not backup.restored:
         return
     resumed = {one.client for one in backup.restored if one.connections[0].session_present}
@@ -25,20 +28,22 @@ def check_backup(history: History) -> Iterator[Case]:
         if session.is_persistent:
             yield case if session.client in resumed else case.violated(f"{session.client} has no session")
             if session.client not in members:
-                yield from _check_queue(history, backup, session.client, [session])
+                yield from _check_queue(evidence, backup, session.client, [session])
     for group, sessions in share_groups(history).items():
         if all(one.is_persistent for one in sessions):  # What a clean member holds is not saved.
-            yield from _check_queue(history, backup, group, sessions)
-    yield from _check_values(history, backup)
+            yield from _check_queue(evidence, backup, group, sessions)
+    yield from _check_values(evidence, backup)
 
 
-def _check_queue(history: History, backup: Backup, name: str, sessions: Sequence[Session]) -> Iterator[Case]:
+def _check_queue(
+    evidence: Evidence, backup: Backup, name: str, sessions: Sequence[Session]
+) -> Iterator[Case]:
     clients, original = {one.client for one in sessions}, copies_of(sessions)
     restored = copies_of([one for one in backup.restored if one.client in clients])
     queued = {
         key: message
         for session in sessions
-        for reception in receptions(history, session)
+        for reception in receptions(evidence.history, session)
         for start, end in reception.held()
         if backup.ended_at < end
         for message in reception.messages
@@ -54,32 +59,37 @@ def _check_queue(history: History, backup: Backup, name: str, sessions: Sequence
         )
         if key in restored:
             yield case
-        elif _may_be_at_edge(history, message, backup.began_at):
-            yield case.excused("still at an edge")
         else:
-            yield case.violated(f"{message.described} is missing for {name}", NEVER)
+            causes = _at_edge(evidence, message, backup.began_at, name)
+            yield case.violated(f"{message.described} is missing for {name}", NEVER).unless(*causes)
 
 
-def _check_values(history: History, backup: Backup) -> Iterator[Case]:
+def _check_values(evidence: Evidence, backup: Backup) -> Iterator[Case]:
     case, began_at = Case(Guarantee.BACKUP, "retained"), backup.began_at
     readers = [session for session in backup.restored if not session.is_persistent]
     found = {one.topic: one.number for reader in readers for one in reader.arrivals if one.retain}
-    for topic, messages in history.published.items():
-        values = [
-            one
-            for one in messages
-            if one.retain and one.acknowledged_at < began_at and not _may_be_at_edge(history, one, began_at)
-        ]
-        if not values:
-            continue
+    for topic, messages in evidence.history.published.items():
+        values = [one for one in messages if one.retain and one.acknowledged_at < began_at]
         number = found.get(topic, -1)
-        if number >= values[-1].number:
+        if values and number >= values[-1].number:
             yield case
-        elif number >= 0 and may_replace(messages[number], values[-1]):
-            yield case.excused(LATE_PUBLISH)
-        else:
-            yield case.violated(f"the retained value {values[-1].described} is missing", NEVER)
+        for value in (one for one in values if one.number > number):
+            causes = _at_edge(evidence, value, began_at, topic)
+            if number >= 0:
+                causes += replacing(evidence.health, messages[number], value, f"{value} in the backup", 1)
+            yield case.violated(f"the retained value {value.described} is missing", NEVER).unless(*causes)
 
 
-def _may_be_at_edge(history: History, message: Message, at: float) -> bool:
-    return history.nodes[message.sent_through[-1]].is_edge and message.delivered_at > at
+def _at_edge(evidence: Evidence, message: Message, at: float, whom: str) -> list[Cause]:
+    """The cause, if a message can still have been in an edge's spool or uplink when the backup began."""
+    edge, health = message.sent_through[-1], evidence.health
+
+    def is_there(one: Message) -> bool:
+        if one.sent_through[-1] != edge or not one.acknowledged_at < at < one.delivered_at:
+            return False
+        return at < health.cluster.after(health.ready_at(one) - one.delay, IN_TRANSIT)
+
+    if not (evidence.history.nodes[edge].is_edge and is_there(message)):
+        return []
+    bound = sum(is_there(one) for messages in evidence.history.published.values() for one in messages)
+    return [Cause(Excuse.AT_EDGE, f"the backup's start at {edge}, for {whom}", at, bound)]

@@ -8,9 +8,11 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
 
+from bench.chaos.verdict.excuses import Cause, Excuse
+
 
 class Guarantee(StrEnum):
-    """The rows of the table in docs/guarantees.md, and what docs/backup.md promises."""
+    """The rows of the table in docs/guarantees.md, what docs/backup.md promises, and that drops are counted."""
 
     ACKNOWLEDGEMENTS = "Acknowledgements"
     SUBSCRIPTIONS = "Subscriptions"
@@ -22,16 +24,17 @@ class Guarantee(StrEnum):
     SESSIONS = "Sessions"
     PRESENCE = "Presence"
     BACKUP = "Backup"
+    DROPS = "Counted drops"
 
 
 class Case(NamedTuple):
-    """One occasion on which a guarantee could have been broken. Without a violation or an excuse, it held."""
+    """One occasion on which a guarantee could have been broken. Without a violation, it held."""
 
     guarantee: Guarantee
     kind: str
     violation: str = ""
-    excuse: str = ""
-    """The documented exception that applies."""
+    causes: tuple[Cause, ...] = ()
+    """The events that can excuse the violation. The first one that has not reached its bound does."""
     due_at: float = 0.0
     """For something missing, the time until which it could still come; `NEVER` is the end of the run."""
 
@@ -39,9 +42,21 @@ class Case(NamedTuple):
         """This case as a violation."""
         return self._replace(violation=description, due_at=due_at)
 
-    def excused(self, exception: str) -> Case:
-        """This case as a documented exception."""
-        return self._replace(excuse=exception)
+    def unless(self, *causes: Cause) -> Case:
+        """This violation, unless one of these events excuses it."""
+        return self._replace(causes=causes)
+
+
+class Coverage(NamedTuple):
+    """How much one excuse has covered."""
+
+    cases: int
+    events: int
+    most: int
+    """The cases of the event that has the most."""
+    bound: int
+    """Of that event."""
+    event: str
 
 
 @dataclass
@@ -50,16 +65,37 @@ class Row:
 
     checked: Counter[str] = field(default_factory=Counter)
     """By kind, without the excused ones."""
-    excused: Counter[str] = field(default_factory=Counter)
-    """By exception."""
+    by_cause: Counter[Cause] = field(default_factory=Counter)
+    """The excused ones."""
     violations: list[Case] = field(default_factory=list)
 
-    def add(self, case: Case, count: int) -> None:
-        """Count equal cases."""
-        if case.excuse:
-            self.excused[case.excuse] += count
+    @property
+    def excused(self) -> Counter[str]:
+        """The excused cases by exception."""
+        return Counter({excuse: one.cases for excuse, one in self.coverage.items()})
+
+    @property
+    def coverage(self) -> dict[Excuse, Coverage]:
+        """For each exception that applied."""
+        found: dict[Excuse, Coverage] = {}
+        for cause, count in self.by_cause.most_common():
+            one = found.get(cause.excuse, Coverage(0, 0, count, cause.bound, cause.event))
+            found[cause.excuse] = one._replace(cases=one.cases + count, events=one.events + 1)
+        return found
+
+    def add(self, case: Case, count: int, used: Counter[Cause]) -> None:
+        """Count equal cases. `used` has the cases that each cause has excused, in all rows."""
+        for cause in case.causes:
+            if (excused := min(count, cause.bound - used[cause])) > 0:
+                used[cause] += excused
+                self.by_cause[cause] += excused
+                count -= excused
+        if not count:
             return
         self.checked[case.kind] += count
+        if case.causes:
+            excuse, event, _, bound = case.causes[0]
+            case = case._replace(violation=f"{case.violation}; {event} excuses only {bound} as '{excuse}'")
         if case.violation:
             self.violations += [case] * count
 

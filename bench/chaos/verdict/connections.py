@@ -4,14 +4,31 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bench.chaos.history import ABANDONED, DISCONNECTED, NEVER, Connection, History
+from bench.chaos.history import ABANDONED, DISCONNECTED, NEVER, Connection, Failure
 from bench.chaos.verdict.cases import Case, Guarantee
-from bench.chaos.verdict.shares import copies_of
+from bench.chaos.verdict.excuses import Cause, Excuse
+from bench.chaos.verdict.health import DUE, RECENT
+from bench.chaos.verdict.periods import Clock
+from bench.chaos.verdict.receivers import Evidence
+from bench.chaos.verdict.repeats import copies_of
 from bench.chaos.verdict.subscriptions import covers
 
 
-def check_sessions(history: History) -> Iterator[Case]:
+def at_node(evidence: Evidence, excuse: Excuse, failure: Failure, client: str) -> Cause:
+    """A failure that excuses one case for each connection that a client had meanwhile."""
+    connections = (
+        one
+        for session in evidence.history.sessions
+        if session.client == client
+        for one in session.connections
+    )
+    bound = sum(failure.reaches(one.opened_at, one.ended_at + RECENT) for one in connections)
+    return Cause.of_failure(excuse, failure, client, bound)
+
+
+def check_sessions(evidence: Evidence) -> Iterator[Case]:
     """Only a persistent session is resumed, and always. The broker closes a connection that was taken over."""
+    history = evidence.history
     connack, takeover = Case(Guarantee.SESSIONS, "Session Present"), Case(Guarantee.SESSIONS, "takeovers")
     for session in history.sessions:
         for one in session.connections:
@@ -24,39 +41,53 @@ def check_sessions(history: History) -> Iterator[Case]:
                 yield takeover if one.closed_at < NEVER else takeover.violated(f"{name} stayed open", NEVER)
 
 
-def check_wills(history: History) -> Iterator[Case]:
+def check_wills(evidence: Evidence) -> Iterator[Case]:
     """A will is published once, after any end but a DISCONNECT. Persistent QoS 2 subscribers are the witnesses."""
-    connections = [one for session in history.sessions for one in session.connections]
+    history = evidence.history
+    connections = [(session.client, one) for session in history.sessions for one in session.connections]
     for witness in history.sessions:
         filters = {change.filter for change in witness.changes if change.qos == 2 and witness.is_persistent}
         topics = {topic for topic in history.wills for filter in filters if covers(filter, topic)}
         if not topics:
             continue
-        copies = copies_of([witness])
-        for one in connections:
+        copies, clock = copies_of([witness]), evidence.health.of_all([witness])
+        for client, one in connections:
             if one.will and one.will.topic in topics and one.ended_at > history.began_at:
                 times = [copy.arrival.at for copy in copies.get((one.will.topic, one.will.number), ())]
-                yield from _check_will(history, one, times)
+                yield _check_will(evidence, clock, client, one, times)
 
 
-def _check_will(history: History, connection: Connection, times: Sequence[float]) -> Iterator[Case]:
-    node, ended_at = connection.node, connection.ended_at
-    is_due = ended_at < NEVER and connection.end != DISCONNECTED
+def _check_will(
+    evidence: Evidence, clock: Clock, client: str, connection: Connection, times: Sequence[float]
+) -> Case:
+    node, ended_at, health = connection.node, connection.ended_at, evidence.health
+    is_due = connection.accepted_at <= ended_at < NEVER and connection.end != DISCONNECTED
     case = Case(Guarantee.WILLS, "due" if is_due else "not due")
     state = f"{connection.end} at {ended_at:.1f} s" if ended_at < NEVER else "still connected"
     name = f"{connection.will} (at {node}, {state})"
+    # The broker learns of an abandoned connection's end from the client's next CONNECT.
+    due_at = clock.after(connection.closed_at if connection.end == ABANDONED else ended_at, DUE)
     if len(times) > 1:
-        yield case.violated(f"{name} was published {len(times)} times")
-    elif connection.accepted_at == NEVER:
-        return  # Only the broker knows whether it had accepted the client.
-    elif times and (not is_due or times[0] < ended_at):
-        if history.failed(min(ended_at, times[0]), times[0], (), node):
-            yield case.excused("its node was lost")
-        else:
-            yield case.violated(f"{name} was published without cause at {times[0]:.1f} s")
-    elif times or not is_due:
-        yield case
-    elif history.may_be_offline(node, connection.opened_at, connection.accepted_at):
-        yield case.excused("connected to an offline edge")
-    else:
-        yield case.violated(f"{name} was not published", NEVER)
+        return case.violated(f"{name} was published {len(times)} times")
+    if not times:
+        if not is_due:
+            return case
+        causes = [
+            at_node(evidence, Excuse.OFFLINE_EDGE, one, client)
+            for one in health.offline_at_connect(connection)
+        ]
+        return case.violated(f"{name} was not published", due_at).unless(*causes)
+    at = times[0]
+    if at > due_at:
+        return case.violated(f"{name} came at {at:.1f} s, after {due_at:.1f} s")
+    if is_due and ended_at <= at:
+        return case
+    causes = [
+        at_node(evidence, Excuse.NODE_LOST, one, client)
+        for one in evidence.history.failed(min(ended_at, at), min(ended_at + RECENT, at), (), node)
+    ]
+    if connection.accepted_at == NEVER:  # Only the broker knows whether it had accepted the client.
+        causes.insert(
+            0, Cause(Excuse.NO_CONNACK, f"the CONNECT with {connection.will}", connection.opened_at, 1)
+        )
+    return case.violated(f"{name} was published without cause at {at:.1f} s").unless(*causes)

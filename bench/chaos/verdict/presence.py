@@ -6,41 +6,68 @@ Each CONNECT has its own user name, by which a message names its connection.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-from bench.chaos.history import AFTERMATH, GATEWAY, KAFKA, NEVER, Connection, History, PresenceArrival
+from bench.chaos.history import GATEWAY, KAFKA, NEVER, Connection, PresenceArrival, Session
 from bench.chaos.verdict.cases import Case, Guarantee
+from bench.chaos.verdict.connections import at_node
+from bench.chaos.verdict.excuses import Cause, Excuse
+from bench.chaos.verdict.health import DUE, RECENT
+from bench.chaos.verdict.periods import Clock
+from bench.chaos.verdict.receivers import Evidence
+from bench.chaos.verdict.repeats import unacknowledged
 from contracts.presence_record import ENDED, OFFLINE, ONLINE, PresenceChange
+from sluicemq.formats.system_topics import PRESENCE
 
 _PRECEDING = {OFFLINE: ONLINE, ENDED: OFFLINE}
-_AT_OFFLINE_EDGE = "connected to an offline edge"
 
 
-def check_presence(history: History) -> Iterator[Case]:
-    """Every connection is reported once and in order, and each client's last message is true."""
-    if history.presence is None:
+def check_presence(evidence: Evidence) -> Iterator[Case]:
+    """Every connection is reported once, in order and in time, and each client's last message is true."""
+    history = evidence.history
+    witness = next(
+        (one for one in history.sessions if one.changes and one.changes[0].filter == PRESENCE), None
+    )
+    if history.presence is None or witness is None:
         return
-    connections: dict[str, dict[str | None, Connection]] = defaultdict(dict)
+    clock = evidence.health.of_all([witness])
+    sessions: dict[str, list[Session]] = defaultdict(list)
     for session in history.sessions:
-        connections[session.client] |= {one.user: one for one in session.connections}
-    firsts: dict[str, list[PresenceArrival]] = defaultdict(list)
-    copies: dict[tuple[str, str], list[PresenceArrival]] = defaultdict(list)
-    case = Case(Guarantee.PRESENCE, "repeats")
+        sessions[session.client].append(session)
+    firsts: dict[str, dict[tuple[str, str], PresenceArrival]] = defaultdict(dict)
     for arrival in history.presence:
         change = arrival.change
-        earlier = copies[change.connection, change.state]
-        if not earlier:
-            firsts[change.client_id].append(arrival)
-        elif any(one.connection == arrival.connection or one.change != change for one in earlier):
-            yield case.violated(f"{arrival} is a repeat")
-        else:
-            yield case.excused("resent after a reconnect")
-        earlier.append(arrival)
-    for client, by_user in connections.items():
-        yield from _check_order(firsts[client])
-        yield from _check_causes(history, firsts[client], by_user)
-        yield from _check_connections(history, firsts[client], list(by_user.values()))
+        firsts[change.client_id].setdefault((change.connection, change.state), arrival)
+    yield from _check_repeats(evidence, clock, witness, history.presence)
+    for client, own in sessions.items():
+        arrivals = list(firsts[client].values())
+        yield from _check_order(arrivals)
+        yield from _check_causes(evidence, clock, arrivals, own)
+        connections = [one for session in own for one in session.connections]
+        yield from _check_connections(evidence, clock, client, arrivals, connections)
+
+
+def _check_repeats(
+    evidence: Evidence, clock: Clock, witness: Session, arrivals: Sequence[PresenceArrival]
+) -> Iterator[Case]:
+    case = Case(Guarantee.PRESENCE, "repeats")
+    latest: dict[tuple[str, str, str], PresenceArrival] = {}
+    sequences: dict[tuple[str, int], int] = {}
+    for arrival in arrivals:
+        change, causes = arrival.change, []
+        key, stream = (
+            (change.client_id, change.connection, change.state),
+            (change.client_id, arrival.connection),
+        )
+        earlier, latest[key] = latest.get(key), arrival
+        is_in_order, sequences[stream] = sequences.get(stream, -1) < change.sequence, change.sequence
+        if earlier is None:
+            continue
+        if is_in_order and earlier.change == change and earlier.connection != arrival.connection:
+            connection, times = witness.connections[earlier.connection], (earlier.at, arrival.at)
+            causes = unacknowledged(evidence.history, evidence.health, clock, witness, connection, times)
+        yield case.violated(f"{arrival} is a repeat").unless(*causes)
 
 
 def _check_order(arrivals: Sequence[PresenceArrival]) -> Iterator[Case]:
@@ -58,46 +85,73 @@ def _may_follow(before: PresenceChange, after: PresenceChange) -> bool:
 
 
 def _check_causes(
-    history: History, arrivals: Sequence[PresenceArrival], by_user: Mapping[str | None, Connection]
+    evidence: Evidence, clock: Clock, arrivals: Sequence[PresenceArrival], sessions: Sequence[Session]
 ) -> Iterator[Case]:
-    case = Case(Guarantee.PRESENCE, "causes")
+    case, history = Case(Guarantee.PRESENCE, "causes"), evidence.history
+    by_user = {one.user: (session, one) for session in sessions for one in session.connections}
     for arrival in arrivals:
-        change, connection = arrival.change, by_user.get(arrival.change.user)
-        if connection is None or connection.node != change.node:
+        change = arrival.change
+        if change.user not in by_user or by_user[change.user][1].node != change.node:
             yield case.violated(f"{arrival} names no connection of {change.client_id}")
-        elif change.state == ENDED and connection.opened_at > history.began_at:
+            continue
+        session, connection = by_user[change.user]
+        if change.state == ENDED and connection.opened_at > history.began_at:
             yield case.violated(f"{arrival}, although no persistent session ends in a run")
-        # A slow client takes a while to see that the broker has closed its connection.
-        elif change.state != OFFLINE or connection.ended_at <= arrival.at + AFTERMATH:
-            yield case
-        elif history.failed(connection.opened_at, arrival.at, (GATEWAY, KAFKA), connection.node):
-            yield case.excused("its node was lost")
+        elif change.state == OFFLINE and arrival.at < connection.ended_at:
+            causes = _closing(evidence, clock, session, connection, arrival.at)
+            yield case.violated(f"{arrival}, although the client stayed connected").unless(*causes)
+        elif change.state != ENDED and arrival.at > (due_at := _due_at(clock, connection, change.state)):
+            yield case.violated(f"{arrival} was due at {due_at:.1f} s")
         else:
-            yield case.violated(f"{arrival}, although the client stayed connected")
+            yield case
+
+
+def _due_at(clock: Clock, connection: Connection, state: str) -> float:
+    """The broker learns of an abandoned connection's end only from the client's next CONNECT."""
+    left_at = max(connection.ended_at, connection.closed_at)
+    return clock.after(min(connection.accepted_at, left_at) if state == ONLINE else left_at, DUE)
+
+
+def _closing(
+    evidence: Evidence, clock: Clock, session: Session, connection: Connection, at: float
+) -> Iterator[Cause]:
+    """Why a connection can be reported `offline` while its client still uses it."""
+    # A slow client finds the end behind the message that waits in its socket.
+    if connection.ended_at <= at + RECENT + 2 * max((one.pause for one in session.arrivals), default=0):
+        yield Cause.of_end(Excuse.UNNOTICED, session, connection, 1)
+    for one in evidence.health.outages(connection.opened_at, at, connection.node, (GATEWAY, KAFKA)):
+        if at <= clock.after(one.over_at, DUE):
+            yield at_node(evidence, Excuse.NODE_LOST, one, session.client)
 
 
 def _check_connections(
-    history: History, arrivals: Sequence[PresenceArrival], connections: Sequence[Connection]
+    evidence: Evidence,
+    clock: Clock,
+    client: str,
+    arrivals: Sequence[PresenceArrival],
+    connections: Sequence[Connection],
 ) -> Iterator[Case]:
-    case, position = Case(Guarantee.PRESENCE, "connections"), 0
+    case, position, began_at = Case(Guarantee.PRESENCE, "connections"), 0, evidence.history.began_at
     announced = [one.change.user for one in arrivals if one.change.state == ONLINE]
-    for one in connections:
-        if one.opened_at <= history.began_at or one.accepted_at == NEVER:
-            continue  # Nobody had subscribed yet, or only the broker knows whether it had accepted the client.
+    for one in (one for one in connections if one.opened_at > began_at):  # Before, nobody had subscribed.
         name = f"the connection {one.user}@{one.node} at {one.opened_at:.1f} s"
-        if history.may_be_offline(one.node, one.opened_at, one.accepted_at):
-            yield case if one.user in announced else case.excused(_AT_OFFLINE_EDGE)
-        elif one.user in announced[position:]:
-            position = announced.index(one.user, position)
-            yield case
-        elif one.user in announced:
-            yield case.violated(f"{name} was reported before an earlier one")
+        if one.accepted_at == NEVER:  # Only the broker knows whether it had accepted the client, and when.
+            causes = [Cause(Excuse.NO_CONNACK, name, one.opened_at, 1)]
         else:
-            yield case.violated(f"{name} was not reported", NEVER)
+            outages = evidence.health.offline_at_connect(one)
+            causes = [at_node(evidence, Excuse.OFFLINE_EDGE, outage, client) for outage in outages]
+        if one.user not in announced:
+            yield case.violated(f"{name} was not reported", _due_at(clock, one, ONLINE)).unless(*causes)
+        elif one.user not in announced[position:]:
+            yield case.violated(f"{name} was reported before an earlier one").unless(*causes)
+        else:
+            position = position if causes else announced.index(one.user, position)
+            yield case
     case, last = Case(Guarantee.PRESENCE, "last messages"), connections[-1]
-    if last.opened_at > history.began_at:
+    if last.opened_at > began_at:
         actual = last.user if last.accepted_at < last.ended_at == NEVER else None
         latest = arrivals[-1] if arrivals else None
         reported = latest.change.user if latest and latest.change.state == ONLINE else None
         wrong = f"{actual or 'no connection'} is open, but the last message is {latest or 'missing'}"
-        yield case if reported == actual else case.violated(wrong, NEVER)
+        due_at = _due_at(clock, last, ONLINE if actual else OFFLINE)
+        yield case if reported == actual else case.violated(wrong, due_at)

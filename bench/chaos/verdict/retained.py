@@ -1,61 +1,92 @@
-"""Checks that a SUBSCRIBE brings each topic's retained value, and that values never go backwards."""
+"""Checks that a SUBSCRIBE brings each topic's retained value once, and that values never go backwards."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from math import nextafter
 
-from bench.chaos.history import NEVER, Arrival, Change, History, Message
+from bench.chaos.history import GATEWAY, KAFKA, NEVER, Arrival, Change, Message
 from bench.chaos.verdict.cases import Case, Guarantee
-from bench.chaos.verdict.subscriptions import UNSUBSCRIBED, Reception, receptions
+from bench.chaos.verdict.duplicates import resent_to
+from bench.chaos.verdict.excuses import Cause, Excuse
+from bench.chaos.verdict.health import DUE, IN_TRANSIT, RECENT, Health
+from bench.chaos.verdict.receivers import Evidence, Subscriber
+from bench.chaos.verdict.repeats import Copy
+from bench.chaos.verdict.subscriptions import UNSUBSCRIBED, Reception
 from sluicemq.formats.topics import parse_share
 
-LATE_PUBLISH = "replaced by a spooled or resent publish"
 
-
-def check_retained(history: History) -> Iterator[Case]:
+def check_retained(evidence: Evidence) -> Iterator[Case]:
     """Check all sessions."""
-    values = {topic: [one for one in sent if one.retain] for topic, sent in history.published.items()}
-    for session in history.sessions:
-        for reception in receptions(history, session):
-            yield from _check_progress(reception)
-            for change in reception.changes:
-                if change.qos and change.acknowledged_at < NEVER and not parse_share(change.filter):
-                    yield from _check_read(history, reception, change, values[reception.messages[0].topic])
+    values = {
+        topic: [one for one in sent if one.retain] for topic, sent in evidence.history.published.items()
+    }
+    for subscriber in evidence.subscribers:
+        for reception in subscriber.receptions:
+            subscribes = [
+                one for one in reception.changes if one.qos is not None and not parse_share(one.filter)
+            ]
+            yield from _check_progress(evidence.health, reception)
+            yield from _check_copies(evidence, subscriber, reception, subscribes)
+            for change in subscribes:
+                earlier = [
+                    one for one in values[reception.messages[0].topic] if one.acknowledged_at < change.sent_at
+                ]
+                if earlier and change.qos and change.acknowledged_at < NEVER:
+                    yield _check_read(evidence, subscriber, reception, change, earlier)
 
 
-def may_replace(older: Message, newer: Message) -> bool:
-    """Whether an older value can have reached the cluster after a newer one."""
-    return older.max_copies > 1 or not older.precedes(newer)
+def replacing(health: Health, older: Message, newer: Message, whom: str, bound: int) -> list[Cause]:
+    """The cause, if an older value can have reached the cluster after a newer one."""
+    if not health.may_follow(older, newer):
+        return []
+    return [Cause(Excuse.LATE_VALUE, f"the publish of {older}, for {whom}", older.sent_at, bound)]
 
 
 def _check_read(
-    history: History, reception: Reception, subscribe: Change, values: Sequence[Message]
-) -> Iterator[Case]:
+    evidence: Evidence,
+    subscriber: Subscriber,
+    reception: Reception,
+    subscribe: Change,
+    values: Sequence[Message],
+) -> Case:
     """For a new subscription, the value is due before any message of its topic that was published after the SUBACK."""
-    messages, asked_at = reception.messages, subscribe.sent_at
-    current = next((one for one in reversed(values) if _is_stored(history, one, asked_at)), None)
-    if current is None:
-        return
-    is_new = _is_new(reception, subscribe)
+    messages, asked_at, current = reception.messages, subscribe.sent_at, values[-1]
+    clock, is_new = subscriber.deadlines.clock, _is_new(reception, subscribe)
     later = (one.at for one in reception.live if messages[one.number].sent_at > subscribe.acknowledged_at)
-    due_at = next(later, NEVER) if is_new else NEVER
-    arrived = [messages[one.number] for one in reception.arrivals if asked_at < one.at <= due_at]
+    overtaken_at, deadline = next(later, NEVER) if is_new else NEVER, clock.after(asked_at, DUE)
+    due_at = min(overtaken_at, deadline)
+
+    def arrived(until: float) -> list[Message]:
+        found = (messages[one.number] for one in reception.arrivals if asked_at < one.at <= until)
+        return [one for one in found if one.retain]
+
     case = Case(Guarantee.RETAINED, "new subscriptions" if is_new else "repeated SUBSCRIBEs")
-    if any(one.retain and one.number >= current.number for one in arrived):
-        yield case
-    elif not any(start <= subscribe.acknowledged_at and due_at <= end for start, end in reception.held()):
-        return
-    elif any(one.retain and may_replace(one, current) for one in arrived):
-        yield case.excused(LATE_PUBLISH)
-    elif any(one.number > current.number and one.sent_at < due_at < NEVER for one in values):
-        yield case.excused("replaced during the read")
-    else:
-        yield case.violated(
-            f"the value {current.described} is missing for the SUBSCRIBE of {reception.session.client}"
-            f" at {asked_at:.1f} s",
-            due_at,
-        )
+    if any(one.number >= current.number for one in arrived(due_at)):
+        return case
+    event = f"the SUBSCRIBE of {subscriber.session.client} at {asked_at:.1f} s"
+    causes, topics = [], len(subscriber.receptions)
+    until = max(end for start, end in reception.held() if start <= subscribe.acknowledged_at)
+    if until < min(due_at, clock.after(subscribe.acknowledged_at, IN_TRANSIT)):
+        open_reads = sum(one.sent_at <= until < clock.after(one.sent_at, DUE) for one in reception.changes)
+        causes.append(subscriber.release(until, topics * open_reads))
+    for one in arrived(due_at):
+        causes += replacing(evidence.health, one, current, event, 1)
+    stored = [one for one in values if not _may_be_in_spool(evidence, one, asked_at)]
+    if not stored or any(one.number >= stored[-1].number for one in arrived(due_at)):
+        causes.append(Cause(Excuse.VALUE_IN_SPOOL, event, asked_at, topics))
+    if overtaken_at < deadline:
+        if any(one.retain and one.sent_at < overtaken_at for one in messages[current.number + 1 :]):
+            causes.append(Cause(Excuse.REPLACED, event, asked_at, topics))
+        has_followed = any(one.number >= current.number for one in arrived(deadline)) or until < deadline
+        if has_followed and 2 * _routed(subscriber, asked_at, overtaken_at) >= evidence.history.limits.queued:
+            causes.append(Cause(Excuse.HALF_QUEUE, event, asked_at, topics))
+    causes += subscriber.queue.dropping(asked_at, due_at)
+    return case.violated(f"the value {current.described} is missing for {event}", due_at).unless(*causes)
+
+
+def _routed(subscriber: Subscriber, start: float, end: float) -> int:
+    return sum(start < one.delivered_at <= end for topic in subscriber.receptions for one in topic.messages)
 
 
 def _is_new(reception: Reception, subscribe: Change) -> bool:
@@ -63,40 +94,96 @@ def _is_new(reception: Reception, subscribe: Change) -> bool:
     return reception.levels(before, before) == {UNSUBSCRIBED}
 
 
-def _has_resubscribed(reception: Reception, start: float, end: float) -> bool:
-    """Whether a persistent session subscribed in a period to a topic that it already had."""
-    return reception.session.is_persistent and any(
-        one.qos and one.sent_at < end and start < one.acknowledged_at and not _is_new(reception, one)
-        for one in reception.changes
-    )
-
-
-def _is_stored(history: History, value: Message, at: float) -> bool:
+def _may_be_in_spool(evidence: Evidence, value: Message, at: float) -> bool:
     """A spooling edge that is offline acknowledges a value before the cluster has it."""
-    return value.acknowledged_at < at and not (
-        value.spooled_by and history.may_be_offline(value.spooled_by, value.sent_at, value.acknowledged_at)
+    return (
+        value.spooled_by is not None
+        and at < value.delivered_at
+        and bool(evidence.health.outages(value.sent_at, value.acknowledged_at, value.spooled_by))
     )
 
 
-def _check_progress(reception: Reception) -> Iterator[Case]:
-    case, receiver = Case(Guarantee.RETAINED, "values in order"), reception.session.receiver
+def _check_copies(
+    evidence: Evidence, subscriber: Subscriber, reception: Reception, subscribes: Sequence[Change]
+) -> Iterator[Case]:
+    """Each SUBSCRIBE brings one copy, and one of each value that was published while it took effect."""
+    case, session = Case(Guarantee.RETAINED, "copies"), subscriber.session
+    copies = [Copy(session, one) for one in reception.arrivals if one.retain]
+    deadlines = [subscriber.deadlines.clock.after(one.sent_at, DUE) for one in subscribes] if copies else []
+    latest: dict[int, Copy] = {}
+    repeats = []
+    for copy in copies:
+        earlier, latest[copy.arrival.number] = latest.get(copy.arrival.number), copy
+        repeats.append((copy.arrival, resent_to(evidence, subscriber, earlier, copy) if earlier else []))
+    answered: set[tuple[int, int | None]] = set()
+    for arrival, causes in sorted(
+        repeats, key=lambda one: bool(one[1])
+    ):  # Those without an excuse choose first.
+        value = reception.messages[arrival.number]
+        asked = [
+            (index, one)
+            for index, one in enumerate(subscribes)
+            if one.sent_at < arrival.at <= deadlines[index]
+        ]
+        places: list[tuple[int, int | None]] = [(index, None) for index, _ in asked]
+        places = [(index, value.number) for index, one in asked if _has_raced(evidence, value, one)] + places
+        if place := next((one for one in places if one not in answered), None):
+            answered.add(place)
+            yield case
+            continue
+        for _, one in asked:
+            for failure in evidence.history.failed(one.sent_at, one.acknowledged_at, (GATEWAY, KAFKA)):
+                whom = f"{value.topic} and the SUBSCRIBE of {session.client} at {one.sent_at:.1f} s"
+                causes.append(Cause.of_failure(Excuse.READ_AGAIN, failure, whom, 1))
+        unasked = f"the copy of {value.described} for {session.receiver(arrival)} answers no SUBSCRIBE"
+        yield case.violated(unasked).unless(*causes)
+
+
+def _has_raced(evidence: Evidence, value: Message, subscribe: Change) -> bool:
+    """Whether a value may have reached the cluster between a SUBSCRIBE and its route."""
+    stored_at = max(value.delivered_at, evidence.health.ready_at(value))
+    return subscribe.sent_at < stored_at and value.sent_at < subscribe.acknowledged_at + RECENT
+
+
+def _check_progress(health: Health, reception: Reception) -> Iterator[Case]:
+    case, session = Case(Guarantee.RETAINED, "values in order"), reception.session
     newest: dict[tuple[int, bool], Arrival] = {}
     for arrival in reception.arrivals:
         message = reception.messages[arrival.number]
         if not message.retain:
             if arrival.retain:
-                yield case.violated(f"{message.described} had no RETAIN, but has it for {receiver(arrival)}")
+                yield case.violated(
+                    f"{message.described} had no RETAIN, but has it for {session.receiver(arrival)}"
+                )
             continue
         leader = newest.get(order := (arrival.connection, arrival.qos > 0), arrival)
         before = reception.messages[leader.number]
         if message.number >= before.number:
             newest[order] = arrival
             yield case
-        elif may_replace(message, before):
-            yield case.excused(LATE_PUBLISH)
-        elif (
-            leader.retain and not arrival.retain and _has_resubscribed(reception, message.sent_at, leader.at)
+            continue
+        # It comes live once for each publish, and as a copy for each SUBSCRIBE.
+        bound = message.max_copies + sum(one.qos is not None for one in reception.changes)
+        whom = f"{session.client} from {session.connections[arrival.connection].opened_at:.1f} s"
+        causes = replacing(health, message, before, whom, bound)
+        if session.is_persistent and leader.retain and not arrival.retain:
+            causes += _resubscribing(reception, message, leader)
+        yield case.violated(
+            f"the value {message.described} follows {before} for {session.receiver(arrival)}"
+        ).unless(*causes)
+
+
+def _resubscribing(reception: Reception, value: Message, copy: Arrival) -> Iterator[Cause]:
+    """The SUBSCRIBEs to a topic that the session already had, whose copy can have overtaken a live value."""
+    for one in reception.changes:
+        if (
+            one.qos
+            and one.sent_at < copy.at
+            and value.sent_at < one.acknowledged_at
+            and not _is_new(reception, one)
         ):
-            yield case.excused("copy ahead of a persistent session's live messages")
-        else:
-            yield case.violated(f"the value {message.described} follows {before} for {receiver(arrival)}")
+            waiting = {
+                live.number for live in reception.live if live.at > copy.at and live.number < copy.number
+            }
+            event = f"the SUBSCRIBE of {reception.session.client} at {one.sent_at:.1f} s, for {copy.topic}"
+            yield Cause(Excuse.COPY_AHEAD, event, one.sent_at, len(waiting))

@@ -5,162 +5,171 @@ Messages are required from the SUBACK of a persistent member that never unsubscr
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import pairwise
-from typing import NamedTuple
 
-from bench.chaos.history import (
-    ABANDONED,
-    AFTERMATH,
-    EDGE,
-    GATEWAY,
-    KAFKA,
-    NEVER,
-    STORE,
-    Arrival,
-    Connection,
-    History,
-    Message,
-    Session,
-)
+from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, STORE, Connection, Message, Session
 from bench.chaos.verdict.cases import Case, Guarantee
-from bench.chaos.verdict.subscriptions import covers, held, share_groups
+from bench.chaos.verdict.excuses import Cause, Excuse
+from bench.chaos.verdict.health import CLOSING, DUE, RECENT
+from bench.chaos.verdict.periods import Clock
+from bench.chaos.verdict.queues import appended_from
+from bench.chaos.verdict.receivers import Evidence, Group
+from bench.chaos.verdict.repeats import Copies, Copy, copies_of, explain_repeats, unacknowledged
+from bench.chaos.verdict.subscriptions import covers, held
 
-_RETURNING = 5.0
-"""Seconds in which a node returns the messages of a member that has left."""
-_CLOSING = 1.0
-"""Seconds in which a node notices a closed socket."""
-
-
-class Copy(NamedTuple):
-    """A message's arrival at a member."""
-
-    member: Session
-    arrival: Arrival
-
-    @property
-    def connection(self) -> Connection:
-        """The connection on which it arrived."""
-        return self.member.connections[self.arrival.connection]
+_BATCH = 1_000
+"""The most messages that a dispatcher writes at once."""
 
 
-Copies = Mapping[tuple[str, int], Sequence[Copy]]
-"""By topic and number, in the order of arrival."""
-
-
-def copies_of(members: Sequence[Session]) -> Copies:
-    """What some sessions received between them."""
-    copies = defaultdict(list)
-    arrived = (Copy(member, one) for member in members for one in member.arrivals if one.number >= 0)
-    for copy in sorted(arrived, key=lambda copy: copy.arrival.at):
-        copies[copy.arrival.topic, copy.arrival.number].append(copy)
-    return dict(copies)
-
-
-def check_shares(history: History) -> Iterator[Case]:
+def check_shares(evidence: Evidence) -> Iterator[Case]:
     """Check all groups."""
-    for group, members in share_groups(history).items():
-        copies, persistent = copies_of(members), [one for one in members if one.is_persistent]
+    case, dispatching = Case(Guarantee.NO_LOSS, "shared"), evidence.health.of_all(())
+    for group in evidence.groups:
+        copies, persistent = copies_of(group.members), [one for one in group.members if one.is_persistent]
         periods = [period for one in persistent for period in held(one.changes, NEVER)]
         since = min((start for start, end in periods if end == NEVER), default=NEVER)
-        for topic, messages in history.published.items():
-            for message in messages if covers(group, topic) else ():
+        for topic, messages in evidence.history.published.items():
+            for message in messages if covers(group.name, topic) else ():
                 if arrived := copies.get((topic, message.number)):
-                    yield Case(Guarantee.NO_LOSS, "shared")
-                    yield _check_repeats(history, message, arrived)
+                    yield _check_punctual(group, message, arrived[0], case)
+                    yield from _check_repeats(evidence, group, message, arrived)
                 elif since < message.sent_at and message.acknowledged_at < NEVER:
-                    yield _check_absent(history, message, group, members, copies)
+                    due_at = group.deadlines.due_at(message)
+                    causes = [
+                        *_ending_with_members(evidence, group, message, copies, dispatching),
+                        *group.queue.dropping(appended_from(message), due_at),
+                    ]
+                    yield case.violated(f"{message.described} is missing for {group.name}", due_at).unless(
+                        *causes
+                    )
         for member in persistent:
-            others = [one for one in members if one is not member]
-            yield from _check_offline(history, member, others, copies)
+            yield from _check_offline(evidence, group, member, copies)
 
 
-def _check_repeats(history: History, message: Message, copies: Sequence[Copy]) -> Case:
-    case, last_at = Case(Guarantee.NO_DUPLICATES, "shared"), copies[-1].arrival.at
-    if len(copies) == 1:
+def _check_punctual(group: Group, message: Message, first: Copy, case: Case) -> Case:
+    if not group.deadlines.is_late(message, first.arrival.at):
         return case
-    if sum(copy.arrival.qos == 2 for copy in copies) < 2:
-        # The PUBACK on a connection that has ended may have been lost.
-        if all(
-            sum(one.connection.ended_at > copy.arrival.at for one in copies[:index]) < message.max_copies
-            for index, copy in enumerate(copies)
-        ):
-            return case.excused("resent after a reconnect")
-        if any(history.failed(one.arrival.at, last_at, (), one.connection.node) for one in copies[:-1]):
-            return case.excused("PUBACK lost with a member's node")
-        if message.qos < 2 and history.failed(message.sent_at, last_at, (GATEWAY, KAFKA)):
-            return case.excused("shared QoS 1 after a coordinator's failure")
-    receivers = " and ".join(member.receiver(arrival) for member, arrival in copies)
-    return case.violated(f"{message.described} is repeated in its group, for {receivers}")
+    due_at, receiver = group.deadlines.due_at(message), first.member.receiver(first.arrival)
+    return case.violated(f"{message.described} was due at {due_at:.1f} s, and reached {receiver}")
 
 
-def _check_absent(
-    history: History, message: Message, group: str, members: Sequence[Session], copies: Copies
-) -> Case:
-    case, topic, sent_at = Case(Guarantee.NO_LOSS, "shared"), message.topic, message.sent_at
-    later = (copies.get((topic, one.number)) for one in history.published[topic] if message.precedes(one))
-    # By then it had reached a member's node, unless a failure held it up.
-    until = min((arrived[0].arrival.at for arrived in later if arrived), default=NEVER) + _RETURNING
-    delays = history.failed(sent_at, until, (GATEWAY, EDGE, KAFKA, STORE))
-    until = max([until, *(failure.ended_at + AFTERMATH for failure in delays)])
-    for member in members:
-        connection = member.connections[-1]
-        if member.ended_at == NEVER or connection.opened_at > until:
-            continue
-        during = history.failed(connection.opened_at, connection.ended_at + _RETURNING, (), connection.node)
-        if any(failure in during for failure in history.failed(sent_at, until, (), connection.node)):
-            return case.excused("clean member on a lost node")
-        is_qos_2 = message.qos == 2 and any(change.qos == 2 for change in member.changes)
-        if is_qos_2 and connection.ended_at < until and sent_at < connection.closed_at + _CLOSING:
-            return case.excused("QoS 2 sent to a clean member that left")  # [MQTT-4.8.2-5]
-    return case.violated(f"{message.described} is missing for {group}", NEVER)
-
-
-def _check_offline(
-    history: History, member: Session, others: Sequence[Session], copies: Copies
+def _check_repeats(
+    evidence: Evidence, group: Group, message: Message, copies: Sequence[Copy]
 ) -> Iterator[Case]:
+    yield (case := Case(Guarantee.NO_DUPLICATES, "shared"))
+    if len(copies) == 1:
+        return
+    of_receiver = partial(_taken_back, evidence, group)
+    of_cluster = partial(_dispatched_again, evidence, group, message, copies[0])
+    for copy, causes in explain_repeats(
+        message, copies, group.name, group.deadlines, of_receiver, of_cluster
+    ):
+        receivers = " and ".join(member.receiver(arrival) for member, arrival in (copies[0], copy))
+        yield case.violated(f"{message.described} is repeated in its group, for {receivers}").unless(*causes)
+
+
+def _taken_back(evidence: Evidence, group: Group, earlier: Copy, copy: Copy) -> list[Cause]:
+    if earlier.arrival.qos != 1:
+        return []
+    clock, times = group.deadlines.clock, (earlier.arrival.at, copy.arrival.at)
+    return unacknowledged(evidence.history, evidence.health, clock, earlier.member, earlier.connection, times)
+
+
+def _dispatched_again(
+    evidence: Evidence, group: Group, message: Message, first: Copy, copy: Copy
+) -> list[Cause]:
+    """A dispatcher saves its progress just after its write, which precedes the first arrival."""
+    if message.qos == 2 or all(one.is_application for one in group.members):
+        return []
+    deadlines, causes = group.deadlines, []
+    for one in evidence.history.failed(message.sent_at, first.arrival.at + RECENT, (GATEWAY, KAFKA)):
+        if one.began_at <= copy.arrival.at <= deadlines.clock.after(one.over_at, DUE):
+            exposed = deadlines.exposed(one.began_at - RECENT, one.over_at)
+            causes.append(Cause.of_failure(Excuse.DISPATCHED_AGAIN, one, group.name, exposed))
+            causes.append(Cause.of_failure(Excuse.WRITTEN_AGAIN, one, group.name, min(exposed, _BATCH)))
+    return causes
+
+
+def _ending_with_members(
+    evidence: Evidence, group: Group, message: Message, copies: Copies, dispatching: Clock
+) -> Iterator[Cause]:
+    """The clean members that may have had a message when they or their nodes went."""
+    history, sent_at = evidence.history, message.sent_at
+    later = (
+        copies.get((message.topic, one.number))
+        for one in history.published[message.topic]
+        if message.precedes(one)
+    )
+    overtaken_at = min((arrived[0].arrival.at for arrived in later if arrived), default=NEVER)
+    # By then it had reached a member's node, unless a failure or a storm held it up.
+    until = overtaken_at + RECENT
+    delays = [*history.failed(sent_at, until, (GATEWAY, EDGE, KAFKA, STORE)), *history.stalls]
+    until = max([until, *(one.over_at for one in delays if one.reaches(sent_at, until))])
+    until = min(until, dispatching.after(evidence.health.ready_at(message), DUE))
+    ended = [one for one in group.members if one.ended_at < NEVER and one.connections[-1].opened_at <= until]
+    for member in ended:
+        connection = member.connections[-1]
+        for failure in evidence.health.outages(sent_at, until, connection.node):
+            if failure.reaches(connection.opened_at, connection.ended_at + RECENT):
+                exposed = group.deadlines.exposed(failure.began_at, failure.over_at)
+                yield Cause.of_failure(Excuse.MEMBER_LOST, failure, group.name, exposed)
+    for member in ended:
+        connection = member.connections[-1]
+        is_qos_2 = message.qos == 2 and any(change.qos == 2 for change in member.changes)
+        if is_qos_2 and connection.ended_at < until and sent_at < connection.closed_at + CLOSING:
+            yield Cause.of_end(
+                Excuse.MEMBER_LEFT, member, connection, history.window(member)
+            )  # [MQTT-4.8.2-5]
+
+
+def _check_offline(evidence: Evidence, group: Group, member: Session, copies: Copies) -> Iterator[Case]:
     """A member has kept a message if it returns to find it unsent, although another got much newer ones meanwhile."""
-    case = Case(Guarantee.NO_LOSS, "offline members")
-    departures = [one.ended_at for other in others for one in other.connections]
-    departures += [one.sent_at for other in others for one in other.changes if one.qos is None]
+    case, published = Case(Guarantee.NO_LOSS, "offline members"), evidence.history.published
     firsts = [
-        (history.published[topic][number], arrived[0])
-        for (topic, number), arrived in copies.items()
-        if topic in history.published
+        (published[topic][number], one[0]) for (topic, number), one in copies.items() if topic in published
     ]
-    abandoned = [one for one in member.connections if one.end == ABANDONED]
-    for left, back in pairwise(member.connections):
-        gone_at = max(one.closed_at for one in (left, *abandoned) if one.opened_at <= left.opened_at)
+    for left, back in pairwise(one for one in member.connections if one.accepted_at < NEVER):
+        # A CONNECT that got no CONNACK may have resumed the session.
+        back_at = next(one.opened_at for one in member.connections if one.opened_at > left.opened_at)
+        gone_at = max(one.closed_at for one in member.connections if one.accepted_at <= left.accepted_at)
         # The node tells the session's owner, which returns the messages. Their CONNECTs show how busy they are.
-        returned_at = gone_at + _RETURNING + 2 * max(one.accepted_at - one.opened_at for one in (left, back))
+        returned_at = gone_at + RECENT + 2 * max(one.accepted_at - one.opened_at for one in (left, back))
         served = [
             message
             for message, first in firsts
-            if returned_at < message.sent_at
-            and first.arrival.at < back.opened_at
-            and first.member.is_persistent
+            if returned_at < message.sent_at and first.arrival.at < back_at and first.member.is_persistent
         ]
         if not served:
             continue
-        # After that, another member may have passed on what it had not been sent.
-        until = min((at for at in departures if at > left.closed_at), default=NEVER)
         kept = [
-            message
+            (message, first.arrival.at)
             for message, first in firsts
             if first.connection is back
             and not first.arrival.dup
-            and first.arrival.at < until
             and any(one.topic == message.topic and message.precedes(one) for one in served)
         ]
-        if not kept:
-            yield case
-        elif history.failed(
-            left.ended_at, back.opened_at, (GATEWAY, KAFKA, STORE), left.node
-        ) or history.may_be_offline(left.node, left.ended_at, back.opened_at):
-            yield case.excused("kept by a member during a failure")
-        else:
+        yield case
+        for message, at in kept:
             yield case.violated(
-                f"{member.client} kept {len(kept)} unsent messages while it was offline from {left.ended_at:.1f} s"
-                f" to {back.opened_at:.1f} s, such as {kept[0].described}"
-            )
+                f"{member.client} kept {message.described} unsent while it was offline"
+                f" from {left.ended_at:.1f} s to {back_at:.1f} s"
+            ).unless(*_keeping(evidence, group, member, left, back_at, at))
+
+
+def _keeping(
+    evidence: Evidence, group: Group, member: Session, left: Connection, back_at: float, arrived_at: float
+) -> Iterator[Cause]:
+    """Why an old message can reach a member after its return."""
+    exposed = group.deadlines.exposed
+    for other in (one for one in group.members if one is not member):
+        departures = [one.ended_at for one in other.connections]
+        departures += [one.sent_at for one in other.changes if one.qos is None]
+        for at in departures:
+            if left.closed_at < at <= arrived_at:
+                yield Cause(
+                    Excuse.PASSED_ON, f"the departure of {other.client} at {at:.1f} s", at, exposed(at, at)
+                )
+    for one in evidence.health.outages(left.ended_at, back_at, left.node, (GATEWAY, KAFKA, STORE)):
+        yield Cause.of_failure(Excuse.KEPT, one, member.client, exposed(left.ended_at, one.over_at))

@@ -8,22 +8,15 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from functools import cache
+from functools import cache, cached_property
 from itertools import product
-from typing import NamedTuple
 
 from bench.chaos.history import NEVER, Arrival, Change, History, Message, Session
+from bench.chaos.verdict.periods import Period
 from sluicemq.formats.topics import matches, parse_share
 
 UNSUBSCRIBED = -1
 """In place of a QoS, and below all of them."""
-
-
-class Period(NamedTuple):
-    """From one time to another."""
-
-    start: float
-    end: float
 
 
 class Reception:
@@ -40,6 +33,25 @@ class Reception:
         self.live = [arrival for arrival in arrivals if not arrival.retain]
         """The arrivals that are not retained copies."""
         self._times, self._levels = zip(*_possible_levels(changes), strict=True)
+
+    @cached_property
+    def kind(self) -> str:
+        """The kind of case, for the report."""
+        if self.messages[0].delay:
+            return "delayed"
+        if len({(change.filter, change.qos) for change in self.changes}) > 1:
+            return "changing filters"
+        return "persistent" if self.session.is_persistent else "clean"
+
+    @cached_property
+    def first_at(self) -> dict[int, float]:
+        """By number, when a message first arrived live."""
+        return {arrival.number: arrival.at for arrival in reversed(self.live)}
+
+    def overtaken_at(self, message: Message, qos: int) -> float:
+        """When a message that must follow this one first arrived live, at this QoS or above."""
+        later = (one for one in self.live if one.number > message.number and one.qos >= qos)
+        return next((one.at for one in later if message.precedes(self.messages[one.number])), NEVER)
 
     def levels(self, start: float, end: float) -> set[int]:
         """Every highest QoS that the matching subscriptions may have had in a period, or `UNSUBSCRIBED`."""

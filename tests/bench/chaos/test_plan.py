@@ -49,6 +49,20 @@ def test_the_gateway_setting_selects_the_applications():
     assert all(plan.is_persistent for plan in applications)
 
 
+def test_with_small_limits_every_topic_has_a_witness_without_a_limit():
+    plans = client_plans(Options(small_limits=True, presence=True), {"edge1": Node("", 0, True, (1,))})
+    filters = [plan.filter for plan in plans if plan.is_application and all(qos for _, qos in plan.changes)]
+    topics = [*TOPICS, "wills/will-0", "$SYS/clients/will-0/state"]
+    assert [topic for topic in topics if not any(covers(filter, topic) for filter in filters)] == []
+
+
+def test_partners_name_each_other():
+    plans = client_plans(Options(small_limits=True, namespace="x1"), {})
+    partners = {plan.name: plan.partner for plan in plans if plan.partner}
+    assert partners
+    assert partners == {partner: name for name, partner in partners.items()}
+
+
 def test_client_ids_are_unique():
     assert len({plan.name for plan in PLANS}) == len(PLANS)
 

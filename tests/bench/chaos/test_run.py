@@ -25,9 +25,12 @@ def chaos(tmp_path, monkeypatch, pytestconfig):
     return run
 
 
-def test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail(chaos):
+def test_every_guarantee_holds_with_small_limits_when_a_dispatcher_and_the_store_fail(chaos):
     report = chaos(
-        "--gateways 2 --edges 1 --routers 1 --rate 1", "gateway:handover", "valkey:deny", "valkey:rollback"
+        "--gateways 2 --edges 1 --routers 1 --rate 1 --small-limits",
+        "gateway:handover",
+        "valkey:deny",
+        "valkey:rollback",
     )
     handover, denial, rollback = report["injections"]
     assert handover["successor"] not in ("", handover["component"])
@@ -36,6 +39,9 @@ def test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail(chaos):
     kinds = {"persistent", "clean", "shared", "changing filters", "delayed"}
     assert kinds <= report["guarantees"]["No loss"]["checked"].keys()
     assert {"order", "connections", "last messages"} <= report["guarantees"]["Presence"]["checked"].keys()
+    assert "above the queue's limit" in report["guarantees"]["No loss"]["coverage"]
+    assert "CONNECT without a CONNACK" in report["guarantees"]["Presence"]["coverage"]
+    assert report["guarantees"]["Counted drops"]["checked"]["store"] > 1
 
 
 @pytest.mark.long

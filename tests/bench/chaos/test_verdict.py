@@ -1,5 +1,6 @@
 """The verdict finds what is wrong in a history, and excuses only what the guarantees document."""
 
+import json
 import re
 from dataclasses import replace
 
@@ -29,15 +30,19 @@ from bench.chaos.history import (
 from bench.chaos.report import read_history, write_history
 from bench.chaos.verdict import Guarantee, judge
 from contracts.presence_record import PresenceChange
+from sluicemq.formats import system_topics
 
-ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, PRESENCE, BACKUP = (
+ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, PRESENCE, BACKUP, _ = (
     Guarantee
 )
 GROUP = "$share/g/t"
 
 
 class Run:
-    """A history in which message n of five is published on `t` at 100 (n + 1) s, and acknowledged a second later."""
+    """A history in which message n of five is published on `t` at 100 (n + 1) s, and acknowledged a second later.
+
+    No healthy time passes in the first 600 s: test_bounds.py has the deadlines.
+    """
 
     def __init__(self, qos=1, retained=()):
         self.qos = qos
@@ -46,7 +51,9 @@ class Run:
             for n, at in enumerate(range(100, 600, 100))
         ]
         nodes = {"gw1": Node("", 1), "gw2": Node("", 2), "edge1": Node("", 3, True, (1,))}
-        self.history = History(nodes, {"t": self.messages}, began_at=50)
+        self.history = History(
+            nodes, {"t": self.messages}, began_at=50, stalls=[Failure("fleet", "", 0, 590)]
+        )
 
     def client(self, filter="t", qos=2, at=0, is_persistent=True, node="gw1"):
         session = Session(f"c{len(self.history.sessions)}", is_persistent)
@@ -59,6 +66,7 @@ class Run:
     def spool(self, *numbers):
         for number in numbers:
             self.messages[number].sent_through, self.messages[number].spooled_by = ["edge1"], "edge1"
+            self.messages[number].delivered_at = 450
 
     def found(self):
         """Each violation's guarantee, and the number of the first message that it names."""
@@ -116,6 +124,14 @@ def test_a_saved_history_is_read_back_whole(tmp_path):
     run.fail(EDGE, "edge1", 7)
     write_history(run.history, tmp_path / "history.json")
     assert read_history(tmp_path / "history.json") == run.history
+
+
+def test_a_history_without_limits_or_pauses_is_read(tmp_path):
+    arrival = {"topic": "t", "number": 0, "qos": 1, "at": 1, "connection": 0}
+    session = {"client": "c", "is_persistent": True, "arrivals": [arrival]}
+    (tmp_path / "history.json").write_text(json.dumps({"nodes": {}, "sessions": [session]}))
+    expected = History({}, sessions=[Session("c", True, arrivals=[Arrival("t", 0, 1, 1, 0)])])
+    assert read_history(tmp_path / "history.json") == expected
 
 
 def test_only_an_intact_payload_is_identified():
@@ -179,7 +195,7 @@ class TestOneSubscription:
         run.messages[0].sent_through += ["gw2"] * is_resent
         client = run.client(qos=granted).receive(0)
         if reconnects:
-            client.leave(110).connect(120)
+            client.leave(103).connect(120)
         client.receive(0, 1, 2, 3, 4)
         assert run.found() == ([] if is_permitted else [(DUPLICATES, 0)])
 
@@ -313,6 +329,7 @@ class TestShareGroups:
     )
     def test_what_ends_with_a_clean_member(self, qos, leaves_at, lost_node, is_excused):
         run = Run(qos)
+        run.history.stalls.clear()
         run.client(GROUP).receive(0, 2, 3, 4)
         run.client(GROUP, is_persistent=False, node="gw2").leave(leaves_at)
         if lost_node:
@@ -428,6 +445,8 @@ class TestPresence:
         client = run.client("other", at=100).leave(190).connect(200, "edge1").leave(290).connect(300, "gw2")
         for connection, user in zip(client.session.connections, nodes, strict=True):
             connection.user = user
+        witness = run.client(system_topics.PRESENCE).leave(401).connect(402)
+        witness.connection.opened_at = 0  # so that it need not be reported itself
         states, run.history.presence = {"+": "online", "-": "offline", "!": "ended"}, []
         for number, (sign, user) in enumerate(messages.split()):
             change = PresenceChange("c0", states[sign], "", 0, nodes.get(user, "gw1"), user, user, number)
@@ -473,7 +492,9 @@ class TestPresence:
     @pytest.mark.parametrize(("connection", "kinds"), [(0, {"repeats"}), (1, set())])
     def test_only_a_reconnect_excuses_a_repeat(self, connection, kinds):
         run = self.run("+a -a +b -b +c")
-        run.history.presence += [replace(one, connection=connection) for one in run.history.presence[3:]]
+        run.history.presence += [
+            replace(one, at=403, connection=connection) for one in run.history.presence[3:]
+        ]
         assert self.wrong(run) == kinds
 
     def test_a_lost_node_is_reported_early_and_an_offline_edge_may_report_nothing(self):
@@ -504,7 +525,7 @@ class TestBackup:
         run.client().receive(0, at=440).receive(1, 2, 3, 4, at=460)
         if is_at_edge:
             run.spool(1, 2)
-            run.messages[2].delivered_at = 351
+            run.messages[1].delivered_at, run.messages[2].delivered_at = 202, 351
         self.restore(run, "c0").receive(*numbers)
         assert run.found() == [(BACKUP, number) for number in lost]
 

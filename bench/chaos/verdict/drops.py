@@ -1,0 +1,178 @@
+"""Checks that the cluster counts each message that a limit drops, and none that it delivers (I23).
+
+The counts are totals, so they are compared with the totals of what the other checks have found missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import repeat
+from operator import attrgetter
+from typing import NamedTuple
+
+from bench.chaos.history import EDGE, GATEWAY, NEVER, OVERFLOWED, STORE, DropCounts, Session
+from bench.chaos.verdict.cases import Case, Guarantee
+from bench.chaos.verdict.excuses import Cause, Excuse
+from bench.chaos.verdict.health import CLOSING, DUE, RECENT
+from bench.chaos.verdict.queues import Queue
+from bench.chaos.verdict.receivers import Evidence, Subscriber
+
+_SETTLING = 20.0
+"""Healthy seconds after the last overflow for which the counts are read, in case they go on rising."""
+_UNREPORTED = 10.0
+"""A node that is killed loses the counts of so many seconds: two of its state records."""
+
+
+class Loss(NamedTuple):
+    """So many that one event must add to a count."""
+
+    event: str
+    at: float
+    size: int
+
+
+def check_drops(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
+    """Check the counts, given how many cases each cause has excused."""
+    if evidence.history.drops is not None:
+        yield from _check_store(evidence, excused)
+        yield from _check_clean_sessions(evidence)
+        yield from _check_clean_members(evidence, excused)
+
+
+def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
+    history, clock = evidence.history, evidence.health.cluster
+    queues = [one.queue for one in evidence.subscribers if not one.is_member]
+    queues += [one.queue for one in evidence.groups]
+    losses, surplus, inexact = [], [], []
+    for queue in (one for one in queues if one.overflows):
+        lost = [Loss(cause.event, cause.at, excused.get(cause, 0)) for _, cause, _ in queue.overflows]
+        losses += lost
+        surplus += _surplus(evidence, queue, sum(one.size for one in lost))
+        inexact += [
+            Cause.of_failure(Excuse.MISCOUNTED, failure, queue.name, history.limits.stored)
+            for failure in history.failed(0, NEVER, (STORE, GATEWAY))
+            if any(
+                failure.reaches(start, clock.after(end, _SETTLING)) for (start, end), _, _ in queue.overflows
+            )
+        ]
+    case, read = Case(Guarantee.DROPS, "store"), attrgetter("store")
+    yield from _check_counted(evidence, case, read, losses, inexact)
+    yield from _check_not_more(evidence, case, read, sum(one.size for one in losses), [*surplus, *inexact])
+    read_at = history.drops[-1].at if history.drops else 0
+    settled_at = clock.after(max((one.at for one in losses), default=0), _SETTLING)
+    if read_at < settled_at:
+        yield case.violated(f"the counts were last read at {read_at:.1f} s, before they were final", NEVER)
+
+
+def _surplus(evidence: Evidence, queue: Queue, lost: int) -> Iterator[Cause]:
+    """What a queue can have dropped although its receiver misses nothing."""
+    window = sum(evidence.history.window(one) for one in queue.sessions if one.is_persistent)
+    for (start, end), cause, _ in queue.overflows:
+        recent = sum(start - RECENT < one.received_at <= end for one in queue.entries)
+        yield Cause(Excuse.COUNTED_UNACKNOWLEDGED, cause.event, cause.at, min(window, recent))
+    unseen = sum(
+        one.received_at == NEVER and bool(queue.dropping(one.earliest, one.gone_at)) for one in queue.entries
+    )
+    yield Cause(Excuse.COUNTED_NOT_OWED, f"the overflows of {queue.name}", 0, unseen - lost)
+
+
+def _check_clean_sessions(evidence: Evidence) -> Iterator[Case]:
+    """An overflow drops a full queue. Any end can drop what the client had not received."""
+    queued = evidence.history.limits.queued
+    ended = [one for one in evidence.subscribers if one.session.ended_at < NEVER]
+    unreceived = [_unreceived(evidence, one) for one in ended]
+    overflowed = [
+        one.session for one in ended if not one.is_member and one.session.connections[0].end == OVERFLOWED
+    ]
+    for counter, size, most in (
+        ("disconnected_slow", 1, sum(count > queued for count in unreceived)),
+        ("dropped_disconnected", queued, sum(unreceived)),
+    ):
+        losses = [
+            Loss(f"the overflow of {one.client} at {one.ended_at:.1f} s", one.ended_at, size)
+            for one in overflowed
+        ]
+        yield from _check_counter(evidence, counter, losses, most)
+
+
+def _unreceived(evidence: Evidence, subscriber: Subscriber) -> int:
+    """The most messages and retained copies that a node can have had left for a clean session."""
+    connection = subscriber.session.connections[0]
+    outages = evidence.health.outages(connection.ended_at, connection.closed_at, connection.node)
+    until = max([connection.closed_at + CLOSING, *(one.over_at for one in outages)])
+    count = 0
+    for topic in subscriber.receptions:
+        for one in topic.messages:
+            if one.sent_at < until and connection.opened_at < max(one.delivered_at, one.acknowledged_at):
+                count += one.max_copies - (one.number in topic.first_at)
+        if any(one.retain for one in topic.messages):
+            count += sum(one.qos is not None for one in topic.changes)
+    return count
+
+
+def _check_clean_members(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
+    """A group drops what it has sent at QoS 2 to a member whose session ends, even if that has just received it."""
+    left = [(cause, count) for cause, count in excused.items() if cause.excuse == Excuse.MEMBER_LEFT]
+    losses = [Loss(cause.event, cause.at, count) for cause, count in left]
+    on_lost_nodes = sum(count for cause, count in excused.items() if cause.excuse == Excuse.MEMBER_LOST)
+    surplus = [
+        Cause.of_end(Excuse.COUNTED_UNACKNOWLEDGED, one, one.connections[0], _just_received(evidence, one))
+        for group in evidence.groups
+        for one in group.members
+        if one.ended_at < NEVER
+    ]
+    most = on_lost_nodes + sum(one.size for one in losses)
+    yield from _check_counter(evidence, "shared_dropped_sent", losses, most, surplus)
+
+
+def _just_received(evidence: Evidence, member: Session) -> int:
+    count = sum(one.qos == 2 and one.at > member.ended_at - RECENT for one in member.arrivals)
+    return min(count, evidence.history.window(member))
+
+
+def _check_counter(
+    evidence: Evidence, counter: str, losses: Sequence[Loss], most: int, surplus: Sequence[Cause] = ()
+) -> Iterator[Case]:
+    def read(counts: DropCounts) -> int:
+        return counts.counters.get(counter, 0)
+
+    unreported = [
+        Cause.of_failure(Excuse.MISCOUNTED, failure, f"{counter} and {one.event}", one.size)
+        for one in losses
+        for failure in evidence.history.failed(one.at, one.at + _UNREPORTED, (GATEWAY, EDGE))
+    ]
+    case = Case(Guarantee.DROPS, counter)
+    yield from _check_counted(evidence, case, read, losses, unreported)
+    yield from _check_not_more(evidence, case, read, most, surplus)
+
+
+def _check_counted(
+    evidence: Evidence,
+    case: Case,
+    read: Callable[[DropCounts], int],
+    losses: Sequence[Loss],
+    inexact: Sequence[Cause],
+) -> Iterator[Case]:
+    """One case for each lost message."""
+    expected = 0
+    for loss in sorted(losses, key=attrgetter("at")):
+        due_at = evidence.health.cluster.after(loss.at, DUE)
+        counted = max((read(one) for one in evidence.history.drops or () if one.at <= due_at), default=0)
+        short = max(0, min(loss.size, expected + loss.size - counted))
+        expected += loss.size - short
+        uncounted = case.violated(
+            f"{case.kind} had counted {counted} at {due_at:.1f} s, {short} too few for {loss.event}", due_at
+        )
+        yield from repeat(case, loss.size - short)
+        yield from repeat(uncounted.unless(*(one for one in inexact if one.at < due_at)), short)
+
+
+def _check_not_more(
+    evidence: Evidence, case: Case, read: Callable[[DropCounts], int], most: int, surplus: Sequence[Cause]
+) -> Iterator[Case]:
+    """One case for the last reading, and one for each message that it has too many."""
+    if readings := evidence.history.drops:
+        counted = read(readings[-1])
+        too_many = case.violated(f"{case.kind} has counted {counted}, but at most {most} are missing")
+        yield case
+        yield from repeat(too_many.unless(*surplus), counted - most)

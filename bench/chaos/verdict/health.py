@@ -1,0 +1,142 @@
+"""Healthy time: when nothing that a delivery needs had failed, and its receiver was connected and able to read.
+
+Every deadline of the verdict is measured in it.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Container, Iterable, Sequence
+from functools import cached_property
+from operator import attrgetter
+
+from bench.chaos.history import (
+    AFTERMATH,
+    EDGE,
+    GATEWAY,
+    KAFKA,
+    NEVER,
+    ROUTER,
+    STORE,
+    Connection,
+    Failure,
+    History,
+    Message,
+    Session,
+)
+from bench.chaos.verdict.periods import Clock, Period, outside
+
+DUE = 30.0
+"""Healthy seconds in which a message must arrive. The worst case is a backlog on a saturated machine."""
+IN_TRANSIT = 10.0
+"""Healthy seconds for which a message can be on its way to one subscriber after it has reached another."""
+RECENT = 5.0
+"""Seconds in which a running node acts on a packet or a record, and Kafka has the result."""
+CLOSING = 1.0
+"""Seconds in which a node notices a closed socket."""
+_TURN = 0.5
+"""Seconds that each message can take a client with Receive Maximum 1: at QoS 2 it waits for two Kafka writes."""
+_DELIVERING = (GATEWAY, ROUTER, KAFKA, STORE)
+"""Any delivery can need these. An edge concerns only its own clients, and the sink nobody."""
+
+
+def _periods(failures: Iterable[Failure], aftermath: float = AFTERMATH) -> list[Period]:
+    return [Period(one.began_at, one.ended_at + aftermath) for one in failures]
+
+
+class Health:
+    """The clocks of one history."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._outages = sorted((*history.failures, *history.offline), key=attrgetter("began_at"))
+        self.cluster = Clock(_periods([*history.failed(0, NEVER, _DELIVERING), *history.stalls]))
+        """Whoever the receiver is."""
+        self._edges = _periods(one for one in self._outages if one.role == EDGE)
+        self._clocks: dict[int, Clock] = {}
+
+    def outages(self, start: float, end: float, node: str, roles: Container[str] = ()) -> list[Failure]:
+        """As `History.failed`, with the times in which a spooling edge was offline."""
+        return [
+            one
+            for one in self._outages
+            if (one.component == node or one.role in roles) and one.reaches(start, end)
+        ]
+
+    def absences(self, session: Session, aftermath: float = AFTERMATH) -> list[Period]:
+        """When a session had no connection, or one to a node that had failed or was offline."""
+        connected = [Period(one.accepted_at, one.ended_at) for one in session.connections]
+        cut_off = [
+            Period(max(start, one.accepted_at), min(end, one.ended_at))
+            for one in session.connections
+            for start, end in _periods(self.outages(one.accepted_at, one.ended_at, one.node), aftermath)
+        ]
+        return outside(outside([*outside(connected), *cut_off]))
+
+    def of(self, session: Session) -> Clock:
+        """A receiver's clock. That of a slow client also stops for each message that it is busy with."""
+        if id(session) not in self._clocks:
+            slow = session.arrivals if session.receive_maximum == 1 else ()
+            busy = [Period(one.at, one.at + one.pause + _TURN) for one in slow]
+            self._clocks[id(session)] = Clock([*self.cluster.stops, *self.absences(session), *busy])
+        return self._clocks[id(session)]
+
+    def of_all(self, sessions: Iterable[Session]) -> Clock:
+        """The clock for what any edge, and any of these sessions, can hold up."""
+        stops = [stop for session in sessions for stop in self.of(session).stops]
+        return Clock([*self.cluster.stops, *self._edges, *stops])
+
+    def ready_at(self, message: Message) -> float:
+        """When the cluster has a message, and its delay is over. An edge's outage holds up its spool and its writes."""
+        at = message.acknowledged_at
+        for one in self._outages:
+            if one.component in message.sent_through and one.reaches(message.sent_at, at + RECENT):
+                at = max(at, one.over_at)
+        return at + message.delay
+
+    def may_follow(self, older: Message, newer: Message) -> bool:
+        """Whether any copy of a message can have reached the cluster after a later message of its topic."""
+        is_resent = older.max_copies > 1 and newer.sent_at < self.cluster.after(self.ready_at(older), RECENT)
+        return is_resent or not older.precedes(newer)
+
+    def offline_at_connect(self, connection: Connection) -> list[Failure]:
+        """The outages of a spooling edge in which it accepted a connection on its own."""
+        is_spooling = self._history.nodes[connection.node].spools
+        return (
+            self.outages(connection.opened_at, connection.accepted_at, connection.node) if is_spooling else []
+        )
+
+
+class Deadlines:
+    """When the messages for one session or share group are due."""
+
+    def __init__(
+        self, health: Health, clock: Clock, topics: Sequence[Sequence[Message]], since: float = 0
+    ) -> None:
+        """Its messages are those of `topics` that are published after `since`."""
+        self.clock = clock
+        self._health = health
+        self._topics, self._since = topics, since
+
+    def due_at(self, message: Message) -> float:
+        """When a message must have arrived."""
+        return self.clock.after(self._health.ready_at(message), DUE)
+
+    def is_late(self, message: Message, at: float) -> bool:
+        """Whether a message is overdue at some time."""
+        return at > message.sent_at + DUE and at > self.due_at(message)
+
+    def in_transit_until(self, message: Message) -> float:
+        """Until when the end of a connection or subscription can still catch a message."""
+        routed_at = max(message.delivered_at, message.acknowledged_at)
+        return min(self.due_at(message), self.clock.after(routed_at, IN_TRANSIT))
+
+    def exposed(self, start: float, end: float) -> int:
+        """How many messages were published and not yet due at some time in a period."""
+        sent, due = self._times
+        return bisect_right(sent, end) - bisect_left(due, start)
+
+    @cached_property
+    def _times(self) -> tuple[list[float], list[float]]:
+        messages = [one for topic in self._topics for one in topic if one.sent_at >= self._since]
+        return sorted(one.sent_at for one in messages), sorted(map(self.due_at, messages))
