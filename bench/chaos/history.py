@@ -97,6 +97,11 @@ class Message:
         return f" {self} ".encode().ljust(_PAYLOAD_BYTES, b".")
 
     @property
+    def routed_at(self) -> float:
+        """When it had been both acknowledged and routed, at the latest."""
+        return max(self.acknowledged_at, self.delivered_at)
+
+    @property
     def max_copies(self) -> int:
         """How often the broker may publish it. A resent QoS 1 PUBLISH is a new message [MQTT-4.3.2-5]."""
         return len(self.sent_through) if self.qos == 1 else 1

@@ -64,6 +64,8 @@ class Chaos:
         if history.drops is not None:
             watches.append(watch_drops(self._deployment.stack, self._timeline, history.drops))
         watching = [asyncio.create_task(watch) for watch in (self._components.watch(), *watches)]
+        for task in watching:
+            task.add_done_callback(self._watch_ended)
         try:
             await self._prepare()
             await self._workload.run(self._inject_faults)
@@ -76,6 +78,10 @@ class Chaos:
         """Judge what has been recorded so far."""
         options, history = self.context.options, self.context.history
         return Outcome(options, self._injections, history, judge(history), self._timeline.violations)
+
+    def _watch_ended(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled():
+            self._timeline.violation(f"the run has stopped observing the cluster: {task.exception()!r}")
 
     async def _prepare(self) -> None:
         await sluicemq(self._timeline, self._deployment.stack.kafka, "share", "create", APPLICATIONS_FILTER)

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from admin.errors import AdminError
 from bench.chaos.context import RunContext
 from bench.chaos.faults import Injection
-from bench.chaos.history import CLOSED, NEVER, History
+from bench.chaos.history import CLOSED, GIVEN_UP, NEVER, Connection, History
+from bench.chaos.verdict.health import IN_TRANSIT
 from bench.fleet.links import Listeners
 from bench.fleet.storm import Storm, run_storm
 from bench.load.process import LoadError
@@ -35,7 +36,17 @@ async def inject_storm(context: RunContext, injection: Injection) -> None:
 
 def dropped_clients(history: History, since: float) -> Iterator[str]:
     """Describe each accepted connection of the usual clients that has ended since then without the client's doing."""
+    latest: dict[str, Connection] = {}
     for session in history.sessions:
         for one in session.connections:
-            if one.accepted_at < NEVER and one.end.startswith(CLOSED) and one.ended_at >= since:
+            before, latest[session.client] = latest.get(session.client), one
+            is_dropped = one.accepted_at < NEVER and one.end.startswith(CLOSED) and one.ended_at >= since
+            if is_dropped and not (before and _may_take_over(before, one)):
                 yield f"the connection of {session.client}@{one.node} was {one.end} at {one.ended_at:.1f} s"
+
+
+def _may_take_over(before: Connection, retry: Connection) -> bool:
+    """An abandoned CONNECT can reach the session's owner after the retry, if that went to another node."""
+    return (
+        before.end == GIVEN_UP and before.node != retry.node and retry.ended_at < before.ended_at + IN_TRANSIT
+    )

@@ -43,17 +43,18 @@ def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[C
     history, clock = evidence.history, evidence.health.cluster
     queues = [one.queue for one in evidence.subscribers if not one.is_member]
     queues += [one.queue for one in evidence.groups]
-    losses, surplus, inexact = [], [], []
+    losses: list[Loss] = []
+    surplus: list[Cause] = []
+    inexact: list[Cause] = []
     for queue in (one for one in queues if one.overflows):
-        lost = [Loss(cause.event, cause.at, excused.get(cause, 0)) for _, cause, _ in queue.overflows]
+        lost = [Loss(one.cause.event, one.cause.at, excused.get(one.cause, 0)) for one in queue.overflows]
         losses += lost
         surplus += _surplus(evidence, queue, sum(one.size for one in lost))
+        periods = [(one.absence.start, clock.after(one.absence.end, _SETTLING)) for one in queue.overflows]
         inexact += [
-            Cause.of_failure(Excuse.MISCOUNTED, failure, queue.name, history.limits.stored)
+            Cause.of_failure(Excuse.MISCOUNTED, failure, "the store's count", history.limits.stored)
             for failure in history.failed(0, NEVER, (STORE, GATEWAY))
-            if any(
-                failure.reaches(start, clock.after(end, _SETTLING)) for (start, end), _, _ in queue.overflows
-            )
+            if any(failure.reaches(*period) for period in periods)
         ]
     case, read = Case(Guarantee.DROPS, "store"), attrgetter("store")
     yield from _check_counted(evidence, case, read, losses, inexact)
@@ -67,11 +68,12 @@ def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[C
 def _surplus(evidence: Evidence, queue: Queue, lost: int) -> Iterator[Cause]:
     """What a queue can have dropped although its receiver misses nothing."""
     window = sum(evidence.history.window(one) for one in queue.sessions if one.is_persistent)
-    for (start, end), cause, _ in queue.overflows:
-        recent = sum(start - RECENT < one.received_at <= end for one in queue.entries)
+    for (start, _), cause, *_ in queue.overflows:
+        recent = sum(start - CLOSING < one.received_at <= start for one in queue.entries)
         yield Cause(Excuse.COUNTED_UNACKNOWLEDGED, cause.event, cause.at, min(window, recent))
     unseen = sum(
-        one.received_at == NEVER and bool(queue.dropping(one.earliest, one.gone_at)) for one in queue.entries
+        one.received_at == NEVER and bool(queue.dropping(one.earliest, one.latest, one.gone_at))
+        for one in queue.entries
     )
     yield Cause(Excuse.COUNTED_NOT_OWED, f"the overflows of {queue.name}", 0, unseen - lost)
 
@@ -103,7 +105,7 @@ def _unreceived(evidence: Evidence, subscriber: Subscriber) -> int:
     count = 0
     for topic in subscriber.receptions:
         for one in topic.messages:
-            if one.sent_at < until and connection.opened_at < max(one.delivered_at, one.acknowledged_at):
+            if one.sent_at < until and connection.opened_at < one.routed_at:
                 count += one.max_copies - (one.number in topic.first_at)
         if any(one.retain for one in topic.messages):
             count += sum(one.qos is not None for one in topic.changes)

@@ -25,6 +25,7 @@ from bench.chaos.history import (
     Session,
 )
 from bench.chaos.verdict.periods import Clock, Period, outside
+from contracts.presence_record import NODE_LOST
 
 DUE = 30.0
 """Healthy seconds in which a message must arrive. The worst case is a backlog on a saturated machine."""
@@ -63,12 +64,31 @@ class Health:
             if (one.component == node or one.role in roles) and one.reaches(start, end)
         ]
 
-    def absences(self, session: Session, aftermath: float = AFTERMATH) -> list[Period]:
+    def absences(self, session: Session) -> list[Period]:
         """When a session had no connection, or one to a node that had failed or was offline."""
+        return self._absences(session, session.connections, AFTERMATH)
+
+    def unattended(self, session: Session) -> list[Period]:
+        """When the cluster can have taken a session for offline. Presence shows which connections it has given up."""
+        doubtful = [one for one in session.connections if self._may_be_given_up(one)]
+        return self._absences(session, doubtful, 0)
+
+    def _may_be_given_up(self, connection: Connection) -> bool:
+        return (
+            self._history.presence is None
+            or connection.user in self._lost
+            or bool(self.offline_at_connect(connection))
+        )
+
+    @cached_property
+    def _lost(self) -> set[str | None]:
+        return {one.change.user for one in self._history.presence or () if one.change.reason == NODE_LOST}
+
+    def _absences(self, session: Session, doubtful: Iterable[Connection], aftermath: float) -> list[Period]:
         connected = [Period(one.accepted_at, one.ended_at) for one in session.connections]
         cut_off = [
             Period(max(start, one.accepted_at), min(end, one.ended_at))
-            for one in session.connections
+            for one in doubtful
             for start, end in _periods(self.outages(one.accepted_at, one.ended_at, one.node), aftermath)
         ]
         return outside(outside([*outside(connected), *cut_off]))
@@ -128,8 +148,7 @@ class Deadlines:
 
     def in_transit_until(self, message: Message) -> float:
         """Until when the end of a connection or subscription can still catch a message."""
-        routed_at = max(message.delivered_at, message.acknowledged_at)
-        return min(self.due_at(message), self.clock.after(routed_at, IN_TRANSIT))
+        return min(self.due_at(message), self.clock.after(message.routed_at, IN_TRANSIT))
 
     def exposed(self, start: float, end: float) -> int:
         """How many messages were published and not yet due at some time in a period."""

@@ -73,7 +73,7 @@ def _check_absent(
     if held_until < until:
         causes.insert(0, subscriber.release(held_until, deadlines.exposed(held_until, held_until)))
     if not causes:
-        causes = subscriber.queue.dropping(appended_from(message), due_at)
+        causes = subscriber.queue.dropping(appended_from(message), message.routed_at, due_at)
     return case.violated(f"{message.described} is missing for {session.client}", due_at).unless(*causes)
 
 
@@ -85,7 +85,7 @@ def _losing_qos_0(
         if start < until and message.sent_at <= end:
             event = f"the absence of {client} from {start:.1f} s to {end:.1f} s"
             yield Cause(Excuse.QOS_0_OFFLINE, event, start, exposed(start, end))
-    passed_at = min(until, max(message.delivered_at, message.acknowledged_at) + RECENT)
+    passed_at = min(until, message.routed_at + RECENT)
     for failure in evidence.history.failed(message.sent_at, passed_at, (GATEWAY, ROUTER, KAFKA)):
         yield Cause.of_failure(
             Excuse.QOS_0_FAILURE, failure, client, exposed(failure.began_at, failure.over_at)

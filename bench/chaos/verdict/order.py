@@ -56,5 +56,5 @@ def _was_assured(subscriber: Subscriber, reception: Reception, message: Message,
     return (
         min(reception.levels(message.sent_at, arrival.at)) > 0
         and any(start < message.sent_at and arrival.at <= end for start, end in reception.held())
-        and not subscriber.queue.dropping(appended_from(message), arrival.at)
+        and not subscriber.queue.dropping(appended_from(message), message.routed_at, arrival.at)
     )

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from bench.chaos.history import CLOCK_ERROR, NEVER, History, Message, Session
+from bench.chaos.history import CLOCK_ERROR, GATEWAY, KAFKA, NEVER, STORE, History, Message, Session
 from bench.chaos.verdict.excuses import Cause, Excuse
-from bench.chaos.verdict.health import DUE, Deadlines, Health
+from bench.chaos.verdict.health import DUE, RECENT, Deadlines, Health
 from bench.chaos.verdict.periods import Period, outside
 from bench.chaos.verdict.repeats import copies_of
 from bench.chaos.verdict.subscriptions import Reception, covers, held, receptions
 
-_ROUTED_ON = 60.0
+_ROUTED_ON = 30.0
 """Seconds for which the router can still fill a queue after an UNSUBSCRIBE: until its next rollover."""
 
 
@@ -35,6 +36,8 @@ class Overflow(NamedTuple):
     absence: Period
     cause: Cause
     """Its bound is the excess."""
+    since: float
+    """What was routed before this was not in the queue."""
     positions: Sequence[float]
     """`Entry.latest` of all that waited, ascending."""
 
@@ -47,19 +50,24 @@ class Queue:
         history: History,
         health: Health,
         deadlines: Deadlines,
+        publishes: Mapping[tuple[str, int], int],
         sessions: Sequence[Session],
         group: str = "",
     ) -> None:
+        """`publishes` is from `most_copies`. Without a group, there is one session."""
+        self._publishes = publishes
         self.name = group or sessions[0].client
         self.sessions = sessions
         self._history, self._health, self._deadlines, self._group = history, health, deadlines, group
 
-    def dropping(self, appended_at: float, gone_at: float) -> list[Cause]:
-        """The overflows, latest first, that can have dropped what was appended no earlier than some time."""
+    def dropping(self, appended_at: float, routed_at: float, gone_at: float) -> list[Cause]:
+        """The overflows, latest first, that can have dropped what was appended between the first two times."""
         return [
             one.cause
             for one in reversed(self.overflows)
-            if one.absence.overlaps(appended_at, gone_at) and self._is_in_excess(one, appended_at)
+            if one.absence.overlaps(appended_at, gone_at)
+            and one.since < routed_at
+            and self._is_in_excess(one, appended_at)
         ]
 
     def _is_in_excess(self, overflow: Overflow, appended_at: float) -> bool:
@@ -72,14 +80,31 @@ class Queue:
         """In the order of time."""
         found, limit = [], self._history.limits.stored
         for absence in self._absences() if len(self.entries) > limit else ():
-            waiting = [one.latest for one in self.entries if absence.overlaps(one.earliest, one.gone_at)]
-            if (
-                len(waiting) >= limit
-            ):  # At the limit, those that were received but not acknowledged exceed it.
+            since = self._parked_since(absence) if self._group else -NEVER
+            waiting = [
+                one.latest
+                for one in self.entries
+                if absence.overlaps(one.earliest, one.gone_at) and since < one.latest
+            ]
+            # At the limit, those that were received but not acknowledged exceed it.
+            if len(waiting) >= limit:
                 event = f"the absence of {self.name} from {absence.start:.1f} s to {absence.end:.1f} s"
                 cause = Cause(Excuse.LIMIT, event, absence.end, len(waiting) - limit)
-                found.append(Overflow(absence, cause, sorted(waiting)))
+                found.append(Overflow(absence, cause, since, sorted(waiting)))
         return found
+
+    def _parked_since(self, absence: Period) -> float:
+        """Older messages are with members, and safe from the limit, unless some were just being handed over."""
+        delays = self._history.failed(absence.start, absence.start, (GATEWAY, KAFKA, STORE))
+        since = min([absence.start, *(one.began_at for one in delays)]) - RECENT
+        for member in self.sessions:
+            moves = [at for one in member.connections for at in (one.accepted_at, one.ended_at)]
+            returns = [member.ended_at, *(one.sent_at for one in member.changes if one.qos is None)]
+            if any(since < at < absence.start for at in moves) or any(
+                since < at < absence.end for at in returns
+            ):
+                return -NEVER
+        return since
 
     @cached_property
     def entries(self) -> list[Entry]:
@@ -96,43 +121,51 @@ class Queue:
         present = []
         for session in self.sessions:
             unsubscribed = outside(held(session.changes, NEVER)) if self._group else []
-            present += outside([*self._health.absences(session, aftermath=0), *unsubscribed])
+            present += outside([*self._health.unattended(session), *unsubscribed])
         return outside(present)
 
     def _shared_entries(self) -> Iterator[Entry]:
         copies = copies_of(self.sessions)
         for topic, messages in self._history.published.items():
             for message in messages if covers(self._group, topic) else ():
-                arrived = copies.get((topic, message.number))
-                at = arrived[0].arrival.at if arrived else NEVER
-                yield from self._entries_of(message, at, at if arrived else self._deadlines.due_at(message))
+                times = [one.arrival.at for one in copies.get((topic, message.number), ())]
+                yield from self._entries_of(message, times, self._deadlines.due_at(message))
 
     def _own_entries(self, reception: Reception) -> Iterator[Entry]:
+        times = defaultdict(list)
+        for arrival in reception.live:
+            times[arrival.number].append(arrival.at)
         for message in reception.messages:
-            at = reception.first_at.get(message.number, NEVER)
-            if at < NEVER:
-                yield from self._entries_of(message, at, at)
-            elif max(reception.levels(message.sent_at - _ROUTED_ON, _latest(message))) >= 0:
-                gone_at = min(reception.overtaken_at(message, 1), self._deadlines.due_at(message))
-                yield from self._entries_of(message, NEVER, gone_at)
+            arrived, gone_at = times[message.number], self._deadlines.due_at(message)
+            if not arrived and message.max_copies == 1:
+                gone_at = min(gone_at, reception.overtaken_at(message, 1))
+            if arrived or max(reception.levels(message.sent_at - _ROUTED_ON, message.routed_at)) > 0:
+                yield from self._entries_of(message, arrived, gone_at)
         if any(message.retain for message in reception.messages):  # Each SUBSCRIBE queues a copy.
-            for change in (one for one in reception.changes if one.qos):
+            subscribes = [one for one in reception.changes if one.qos]
+            next_at = [*(one.sent_at for one in subscribes[1:]), NEVER]
+            for change, until in zip(subscribes, next_at, strict=False):
                 due_at = self._deadlines.clock.after(change.sent_at, DUE)
-                yield Entry(change.sent_at, change.acknowledged_at, NEVER, due_at)
+                copies = (one.at for one in reception.arrivals if one.retain)
+                at = next((at for at in copies if change.sent_at < at <= min(due_at, until)), NEVER)
+                yield Entry(change.sent_at, change.acknowledged_at, at, min(at, due_at))
 
-    def _entries_of(self, message: Message, received_at: float, gone_at: float) -> Iterator[Entry]:
-        earliest = appended_from(message)
-        yield Entry(earliest, _latest(message), received_at, gone_at)
-        for _ in range(1, message.max_copies):
-            yield Entry(
-                earliest, self._health.ready_at(message) + DUE, NEVER, self._deadlines.due_at(message)
-            )
+    def _entries_of(self, message: Message, arrived: Sequence[float], gone_at: float) -> Iterator[Entry]:
+        """One for each time that it was published."""
+        for index in range(min(message.max_copies, self._publishes.get((message.topic, message.number), 1))):
+            latest = self._health.ready_at(message) + DUE if index else message.routed_at
+            at = arrived[index] if index < len(arrived) else NEVER
+            yield Entry(appended_from(message), latest, at, gone_at if at == NEVER else at)
+
+
+def most_copies(history: History) -> Counter[tuple[str, int]]:
+    """By topic and number, the most live copies in one session. A resent message was published no more often."""
+    most = Counter[tuple[str, int]]()
+    for session in history.sessions:
+        most |= Counter((one.topic, one.number) for one in session.arrivals if not one.retain)
+    return most
 
 
 def appended_from(message: Message) -> float:
     """The earliest time at which a message can have entered a queue."""
     return message.sent_at + max(message.delay - CLOCK_ERROR, 0)
-
-
-def _latest(message: Message) -> float:
-    return max(message.delivered_at, message.acknowledged_at)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from bench.chaos.history import History, Session
 from bench.chaos.verdict.excuses import Cause, Excuse
 from bench.chaos.verdict.health import Deadlines, Health
-from bench.chaos.verdict.queues import Queue
+from bench.chaos.verdict.queues import Queue, most_copies
 from bench.chaos.verdict.subscriptions import Reception, covers, receptions, share_groups
 
 
@@ -47,6 +47,7 @@ class Evidence:
     def __init__(self, history: History) -> None:
         self.history = history
         self.health = Health(history)
+        self._publishes = most_copies(history)
         self.groups = list(self._groups())
         self.subscribers = list(self._subscribers())
 
@@ -55,7 +56,9 @@ class Evidence:
         for name, members in share_groups(history).items():
             topics = [messages for topic, messages in history.published.items() if covers(name, topic)]
             deadlines = Deadlines(health, health.of_all(one for one in members if one.is_persistent), topics)
-            yield Group(name, members, deadlines, Queue(history, health, deadlines, members, name))
+            yield Group(
+                name, members, deadlines, Queue(history, health, deadlines, self._publishes, members, name)
+            )
 
     def _subscribers(self) -> Iterator[Subscriber]:
         history, health = self.history, self.health
@@ -65,5 +68,5 @@ class Evidence:
                 received = list(receptions(history, session))
                 topics, since = [one.messages for one in received], session.connections[0].opened_at
                 deadlines = Deadlines(health, health.of(session), topics, since)
-                queue = Queue(history, health, deadlines, [session])
+                queue = Queue(history, health, deadlines, self._publishes, [session])
                 yield Subscriber(session, received, session.client in members, deadlines, queue)

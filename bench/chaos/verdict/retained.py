@@ -81,7 +81,7 @@ def _check_read(
         has_followed = any(one.number >= current.number for one in arrived(deadline)) or until < deadline
         if has_followed and 2 * _routed(subscriber, asked_at, overtaken_at) >= evidence.history.limits.queued:
             causes.append(Cause(Excuse.HALF_QUEUE, event, asked_at, topics))
-    causes += subscriber.queue.dropping(asked_at, due_at)
+    causes += subscriber.queue.dropping(asked_at, subscribe.acknowledged_at, due_at)
     return case.violated(f"the value {current.described} is missing for {event}", due_at).unless(*causes)
 
 

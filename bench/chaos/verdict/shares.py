@@ -39,7 +39,7 @@ def check_shares(evidence: Evidence) -> Iterator[Case]:
                     due_at = group.deadlines.due_at(message)
                     causes = [
                         *_ending_with_members(evidence, group, message, copies, dispatching),
-                        *group.queue.dropping(appended_from(message), due_at),
+                        *group.queue.dropping(appended_from(message), message.routed_at, due_at),
                     ]
                     yield case.violated(f"{message.described} is missing for {group.name}", due_at).unless(
                         *causes

@@ -3,9 +3,10 @@
 import pytest
 
 from bench.chaos.drop_counts import Totals
-from bench.chaos.history import GATEWAY, OVERFLOWED, ROUTER, STORE, DropCounts
+from bench.chaos.history import EDGE, GATEWAY, OVERFLOWED, ROUTER, STORE, DropCounts, PresenceArrival
 from bench.chaos.verdict import judge
 from bench.chaos.verdict.excuses import Excuse
+from contracts.presence_record import NODE_LOST, PresenceChange
 from contracts.state_record import GatewayState, RouterState, SinkState
 from tests.bench.chaos.steady_traffic import EVERYTHING, GROUP, Traffic
 
@@ -58,15 +59,15 @@ class TestDevice:
         traffic.history.drops.append(DropCounts(150, 10, {}))
         assert traffic.violations() == []
 
-    def test_of_the_delivered_ones_only_a_window_may_be_counted(self):
-        assert count(away([]), 10).result() == (8, {Excuse.COUNTED_UNACKNOWLEDGED: 2})
+    def test_of_the_delivered_ones_only_the_last_seconds_may_be_counted(self):
+        assert count(away([]), 10).result() == (9, {Excuse.COUNTED_UNACKNOWLEDGED: 1})
 
     @pytest.mark.parametrize(
         ("role", "at", "counted", "violations"),
         [
             (STORE, 130, 0, 0),
-            (GATEWAY, 130, 32, 0),
-            (STORE, 130, 35, 3),
+            (GATEWAY, 130, 31, 0),
+            (STORE, 130, 34, 3),
             (STORE, 50, 0, 10),
             (ROUTER, 130, 0, 10),
         ],
@@ -85,6 +86,25 @@ class TestGroup:
         if other_leaves:
             other.leave(50).connect(135)
         assert count(traffic, 10 * other_leaves).result() == result
+
+    def test_a_members_backlog_survives_the_groups_absence(self):
+        traffic = Traffic(stored=20)
+        traffic.client(GROUP).leave(3).connect(135)
+        slow = traffic.client(GROUP, receive_maximum=1).receive(range(25), pause=3)
+        slow.leave(99.5).connect(129.5).receive(range(40, 200))
+        assert traffic.result() == (15, {})
+
+    @pytest.mark.parametrize(("reason", "result"), [(NODE_LOST, (0, 10)), ("tcp_closed", (10, 0))])
+    def test_a_member_on_a_failed_node_is_connected_until_the_cluster_gives_it_up(self, reason, result):
+        traffic = Traffic(stored=20)
+        traffic.client(GROUP).leave(3).connect(135)
+        member = traffic.client(GROUP, node="edge1").receive(range(90)).receive(range(100, 200), at=130)
+        member.session.connections[0].user = "u"
+        traffic.fail(EDGE, "edge1", 99.5, seconds=30)
+        change = PresenceChange("c1", "offline", reason, 0, "edge1", "u", "u", 1)
+        traffic.history.presence = [PresenceArrival(change, 115, 0)]
+        violations, excused = traffic.result()
+        assert (violations, excused.get(Excuse.LIMIT, 0)) == result
 
     @pytest.mark.parametrize(("counted", "violations"), [(0, 1), (1, 0), (2, 1)])
     def test_what_ends_with_a_clean_member_is_counted(self, counted, violations):

@@ -9,7 +9,7 @@ import pytest
 from bench.chaos import injector, storm
 from bench.chaos.context import RunContext
 from bench.chaos.deployment import Deployment
-from bench.chaos.history import CLOSED, DROPPED, Connection, History, Node, Session
+from bench.chaos.history import CLOSED, DROPPED, GIVEN_UP, Connection, History, Node, Session
 from bench.chaos.injector import Injector
 from bench.chaos.plan import Options
 from bench.chaos.timeline import Timeline
@@ -73,3 +73,13 @@ async def test_a_dropped_client_of_the_usual_traffic_is_a_violation(inject):
 async def test_each_harm_is_a_violation(inject, change, words):
     [violation] = await inject(replace(PASSED, **change))
     assert words in violation
+
+
+@pytest.mark.parametrize(
+    ("node", "ended_at", "dropped"), [("edge1", 12, 0), ("gw1", 12, 1), ("edge1", 30, 1)]
+)
+def test_an_abandoned_connect_at_another_node_may_take_over_the_retry(node, ended_at, dropped):
+    abandoned = Connection(node, 10, ended_at=10.1, end=GIVEN_UP)
+    retry = Connection("gw1", 10.1, 11, ended_at=ended_at, end=CLOSED)
+    history = History({}, sessions=[Session("c", False, [one]) for one in (abandoned, retry)])
+    assert len(list(storm.dropped_clients(history, 5))) == dropped
