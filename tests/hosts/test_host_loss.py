@@ -11,7 +11,7 @@ from tests.hosts.recipe import GATEWAYS, H1, H2, MACHINES
 from tests.hosts.sentinel import settled_primary
 from tests.hosts.traffic import checked_traffic
 from tests.hosts.units import RECIPE, ROUTERS, run_only, wait_ready
-from tests.hosts.waits import Waits
+from tests.hosts.waits import RETURN_GOAL, Waits
 
 pytestmark = [pytest.mark.hosts, pytest.mark.timeout(1800)]
 
@@ -49,10 +49,12 @@ def test_a_lost_host(results, fault, host):
                 wait_for("the will of a client of the lost gateway", lambda: "left" in waits.wills)
             # The alert fires after a minute, which one of the cases waits for.
             wait_for_alerts(host, "firing" if (fault, host) == (Host.unplug, H1) else "pending|firing")
-            traffic.timeline.announce(waits.report())
+            waits.wait_flowing()
+            traffic.timeline.announce(waits.report("during the loss"))
             host.boot()
             wait_ready(*RECIPE)
         waits.wait_flowing()
+        traffic.timeline.announce(waits.report("during the return", RETURN_GOAL))
         assert set(waits.wills) - {"moving"} == ({"left"} if host in GATEWAYS else set())
     assert {unit: unit.invocation() for unit in survivors} == survivors
     for unit in RECIPE:

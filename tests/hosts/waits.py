@@ -1,4 +1,4 @@
-"""Measures how long messages wait while a host is lost, with a plain Kafka client as the control."""
+"""Measures how long messages wait while a host is lost or returns, with a plain Kafka client as the control."""
 
 import secrets
 import threading
@@ -18,8 +18,11 @@ _RECEIVERS = {
     "control": "a plain Kafka client",
     "clean": "a clean subscriber of the surviving gateway",
     "persistent": "a persistent subscriber of the surviving gateway",
+    "shared": "a share group's member on the surviving gateway",
     "moving": "a persistent subscriber that moves there",
 }
+RETURN_GOAL = 8.0
+"""Seconds that a host's return may delay a message beyond the control's longest wait."""
 _PARTITIONS = 6  # two leaders on each broker
 _INTERVAL = 0.5
 _CONTROL = kafka.CLIENT | {
@@ -40,6 +43,7 @@ class Waits:
         self._topic = f"waits{secrets.token_hex(3)}"
         self._clients = {}
         self._sent = []
+        self._reported = 0
         self._arrived = defaultdict(dict)
         self._is_over = threading.Event()
         self._sender = threading.Thread(target=self._send)
@@ -47,7 +51,8 @@ class Waits:
     def __enter__(self):
         admin = AdminClient(kafka.CLIENT)
         admin.create_topics([NewTopic(self._topic, _PARTITIONS, 3)])[self._topic].result()
-        subscribed = [self._connect(name, self._surviving) for name in ("publisher", "clean", "persistent")]
+        staying = "publisher", "clean", "persistent", "shared"
+        subscribed = [self._connect(name, self._surviving) for name in staying]
         subscribed += [self._connect(name, self._other) for name in ("moving", "left")]
         wait_for("the SUBACKs", lambda: all(event.is_set() for event in subscribed))
         self._sender.start()
@@ -70,18 +75,32 @@ class Waits:
         for name, description in _RECEIVERS.items():
             wait_for(f"the messages of {description}", lambda name=name: due <= set(self._arrived[name]), 180)
 
-    def report(self):
-        """The longest wait of each receiver so far."""
-        lines = ["Longest waits:"]
+    def report(self, event, goal=None):
+        """Each receiver's longest wait for the messages since the last report. Call it after `wait_flowing`."""
+        first, self._reported = (
+            self._reported,
+            min(max(self._arrived[name].copy()) for name in _RECEIVERS) + 1,
+        )
+        lines, longest = [f"Longest waits {event}:"], {}
         for name, description in _RECEIVERS.items():
-            longest = max(at - self._sent[number] for number, at in self._arrived[name].copy().items())
-            lines.append(f"{longest:6.1f} s  {description}")
+            arrived = self._arrived[name].copy()
+            waits = (
+                (at - self._sent[number], self._sent[number])
+                for number, at in arrived.items()
+                if number >= first
+            )
+            longest[name], sent_at = max(waits)
+            line = f"{longest[name]:6.1f} s  {description}, sent {sent_at - self._sent[first]:.0f} s into this period"
+            lines.append(
+                line + (" (goal missed)" if goal and longest[name] > longest["control"] + goal else "")
+            )
         return "\n".join(lines)
 
     def _connect(self, name, host):
         def on_connect(client, _data, flags, *_):
             if not flags.session_present:
-                client.subscribe(f"{self._topic}/{'+' if name in _RECEIVERS else 'wills/+'}", qos=1)
+                share = "$share/waits/" if name == "shared" else ""
+                client.subscribe(f"{share}{self._topic}/{'+' if name in _RECEIVERS else 'wills/+'}", qos=1)
 
         def on_message(_client, _data, message):
             if name in _RECEIVERS:
