@@ -109,6 +109,7 @@ class Fanout:
         self._connected = connected
         self._requeue = requeue
         self._share_repeats = ShareRepeats()
+        self._overflowed: set[Connection] = set()  # and not yet disconnected
         self._local = local
         self._overlaps: Overlaps[Connection] = Overlaps(local, attrgetter("client_id"))
         self._deduplication = deduplication
@@ -310,8 +311,10 @@ class Fanout:
             self._requeue(tag)
         else:
             count_dropped(self._counters, outcome)
-        if outcome is DeliveryOutcome.DROPPED_QUEUE_FULL:
+        if outcome is DeliveryOutcome.DROPPED_QUEUE_FULL and connection not in self._overflowed:
             # Dropping it would break the QoS guarantee silently, so end the session.
+            self._overflowed.add(connection)
+            self._loop.call_soon(self._overflowed.discard, connection)
             self._counters.disconnected_slow += 1
             log.warning(
                 "Disconnecting client %s: its message queue is full",
