@@ -207,6 +207,11 @@ class KafkaTopics(MessageTopics):
         return f"{self.prefix}.sys.trace.steps"
 
     @property
+    def clock(self) -> str:
+        """Empty records that the brokers date, so that their writers learn the time."""
+        return f"{self.prefix}.sys.clock"
+
+    @property
     def states(self) -> str:
         """Periodic status reports of the nodes and the router: compacted."""
         return f"{self.prefix}.sys.state"
@@ -290,6 +295,7 @@ class KafkaTopics(MessageTopics):
             ),
             *self.of_coordinators(session_partitions, persisted_partitions),
             self.of_router(),
+            self.of_clock(),
         ]
 
     def is_target(self, name: str) -> bool:
@@ -300,6 +306,11 @@ class KafkaTopics(MessageTopics):
     def of_router(self) -> KafkaTopic:
         """The topic of `router`; a router creates it if it is missing."""
         return KafkaTopic(self.router, len(router_record.PARTITIONS), dict(_COMPACTED))
+
+    def of_clock(self) -> KafkaTopic:
+        """The topic of `clock`; a coordinator creates it if it is missing. Three leaders outvote one wrong clock."""
+        config = {"message.timestamp.type": "LogAppendTime", "retention.ms": str(_HOUR_MS)}
+        return KafkaTopic(self.clock, 3, config)
 
     def of_coordinators(self, intake_partitions: int, persisted_partitions: int) -> list[KafkaTopic]:
         """The shared topics that release 9f661f1 did not have; a coordinator creates them if they are missing."""

@@ -1,6 +1,7 @@
 """Wall-clock timestamps for records.
 
-A remote edge's clock may be wrong by any amount. Once the edge has learnt the cluster's time, `epoch_ms` follows that.
+A machine's clock may be wrong by any amount. Once a process has learnt the cluster's time, `epoch_ms` follows that, and
+ignores steps of the machine's clock. A remote edge learns it from its coordinator, and the others from Kafka.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ _booted_at: tuple[int, int] | None = None
 
 def epoch_ms() -> int:
     """Milliseconds since 1970."""
-    return machine_ms() + correction_ms()
+    now_ms = machine_ms()
+    return now_ms if _booted_at is None else now_ms + _correction_ms(_booted_at, now_ms)
 
 
 def machine_ms() -> int:
@@ -31,14 +33,20 @@ def uptime_ms() -> int:
 
 def correction_ms() -> int:
     """How far the machine's clock is behind the cluster's; 0 unless it is known to be wrong."""
-    if _booted_at is None:
-        return 0
-    (earliest, latest), own = _booted_at, machine_ms() - uptime_ms()
+    return 0 if _booted_at is None else _correction_ms(_booted_at, machine_ms())
+
+
+def _correction_ms(booted_at: tuple[int, int], now_ms: int) -> int:
+    (earliest, latest), own = booted_at, now_ms - uptime_ms()
     return 0 if earliest - _TOLERANCE_MS <= own <= latest + _TOLERANCE_MS else earliest - own
 
 
 def set_cluster_time(now_ms: int, max_age_ms: int) -> None:
     """Tell this process what the cluster's clock showed at most `max_age_ms` ago."""
+    set_booted_at(now_ms - uptime_ms(), max_age_ms)
+
+
+def set_booted_at(at_ms: int, margin_ms: int = 0) -> None:
+    """Tell this process the cluster's time at uptime 0, which may be up to `margin_ms` later."""
     global _booted_at
-    earliest = now_ms - uptime_ms()
-    _booted_at = earliest, earliest + max_age_ms
+    _booted_at = at_ms, at_ms + margin_ms

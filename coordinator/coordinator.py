@@ -24,6 +24,7 @@ from coordinator.sessions.service import SessionsService
 from coordinator.settings_check import SettingsCheck
 from coordinator.shares.applications.service import ApplicationShares
 from coordinator.subscriptions.service import SubscriptionService
+from kafkaio.clock_watch import ClockWatch
 from telemetry.announcements import announce
 
 _HEAD_START = 10.0  # the most seconds that background loads wait for sessions and shares
@@ -50,6 +51,7 @@ class Coordinator:
             config, prepare_kafka(config), on_fatal, has_edge=has_edge
         )
         self.config, self.counters, self._on_fatal = config, context.counters, on_fatal
+        self._clock = ClockWatch(context.kafka, context.topics)
         self._settings = SettingsCheck(context)
         self.forwarding = ForwardingService(context)
         subscriptions = self.subscriptions = SubscriptionService(context)
@@ -66,6 +68,7 @@ class Coordinator:
             "application_shares": self.application_shares.failure,
             "forwarding": self.forwarding.failure,
             "intake": self.intake.worker.failure,
+            "clock": self._clock.failure,
         }
         essential = essential_topics(context.topics, context.node)
         self._monitoring = MonitoringService(
@@ -85,6 +88,7 @@ class Coordinator:
         context.services.on_request(Heartbeat, lambda peer, _: peer.emit(LeaseRenewed()))
 
         self._shutdown = AsyncExitStack()  # runs in reverse order
+        self._shutdown.callback(self._clock.stop)
         self._shutdown.callback(context.topic_cache.stop)
         self._shutdown.callback(self._settings.stop)
         self._shutdown.callback(self.forwarding.close)
@@ -101,7 +105,7 @@ class Coordinator:
         self.report()
 
     async def load(self, client_types: Mapping[str, str] | None = None) -> None:
-        """Check the settings, read the subscription log and claim the node id.
+        """Check the clock and the settings, read the subscription log and claim the node id.
 
         Args:
             client_types: The binding settings of an edge in the same process.
@@ -109,6 +113,9 @@ class Coordinator:
         Raises:
             KafkaIOError, StoreError, DuplicateNodeError: The node cannot start.
         """
+        await asyncio.to_thread(self._clock.create_topic)
+        await asyncio.to_thread(self._clock.check)
+        self._clock.start()
         await asyncio.to_thread(self._settings.check_own, client_types or {})
         await asyncio.gather(asyncio.to_thread(self.context.topic_cache.start), self.subscriptions.load())
         await self._check_offsets(self.forwarding.used_offsets())

@@ -19,6 +19,7 @@ from functools import partial
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
+from contracts.wall_clock import epoch_ms
 from kafkaio.clients import Config, new_producer
 from kafkaio.connection_watch import ConnectionWatch
 from sluicemq.formats.headers import Headers
@@ -51,13 +52,13 @@ class Appender:
         on_fatal: Callable[[Exception], None] | None = None,
         max_record_bytes: int = MAX_PUBLISH_RECORD_BYTES,
         overrides: Config | None = None,
-        timestamp: Callable[[], int] = int,
+        timestamp: Callable[[], int] = epoch_ms,
     ) -> None:
         """Connect. `on_fatal` is called once, in the loop, if the producer fails for good or a callback raises.
 
-        `timestamp` dates each record; 0, the default, stands for the machine's clock.
+        `timestamp` dates the records of each loop iteration, and Kafka's retention counts from that.
         """
-        self._timestamp = timestamp
+        self._timestamp, self._at_ms = timestamp, 0
         self.failure: Exception | None = None
         """What ended the appender, if anything did."""
         self._on_fatal = on_fatal
@@ -147,13 +148,14 @@ class Appender:
         self, topic: str, value: bytes | None, key: bytes, headers: Headers, durable: Durable, partition: int
     ) -> None:
         if not self._has_new_records:
+            self._at_ms = self._timestamp()
             self._tick_soon()
         if self._is_sample_due:
             self._is_sample_due, durable = False, partial(self._observe, durable)
             self._sampled_topic = topic
             self._loop.call_later(_SAMPLE, setattr, self, "_is_sample_due", True)
         try:
-            at_ms = self._timestamp()
+            at_ms = self._at_ms
             self._producer.produce(topic, value, key, partition, durable, timestamp=at_ms, headers=headers)  # type: ignore[arg-type] # invariance only
         except KafkaException as error:
             if error.args[0].code() == KafkaError._FATAL:

@@ -9,6 +9,7 @@ from functools import partial
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
+from contracts.wall_clock import epoch_ms
 from kafkaio.clients import new_producer
 from sluicemq.kafka.connection import Kafka
 from sluicemq.kafka.errors import KafkaNotReadyError
@@ -44,7 +45,9 @@ def produce_blocking(
     listed: list[tuple[str, str | bytes | None]] = list(headers)
     while True:
         try:
-            producer.produce(topic, value, key, partition, on_delivery=on_delivery, headers=listed)
+            producer.produce(
+                topic, value, key, partition, on_delivery=on_delivery, timestamp=epoch_ms(), headers=listed
+            )
             return
         except BufferError:
             if time.monotonic() >= deadline:

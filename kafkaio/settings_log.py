@@ -13,6 +13,7 @@ from contracts.cluster_settings import KEY_PREFIX, RecordedSetting, RecordedSett
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import RULES_KEY_PREFIX, OrderingRules
 from contracts.state_record import ComponentState
+from contracts.wall_clock import epoch_ms
 from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
@@ -89,7 +90,12 @@ class SettingsLog:
         try:
             for key, value in records:
                 producer.produce(
-                    self.topics.states, value, key, 0, on_delivery=lambda error, _: reports.append(error)
+                    self.topics.states,
+                    value,
+                    key,
+                    0,
+                    on_delivery=lambda error, _: reports.append(error),
+                    timestamp=epoch_ms(),
                 )
             while producer.flush(_POLL):
                 if time.monotonic() - began_at > trip.limit(START_SECONDS, CONNECT_ROUND_TRIPS):

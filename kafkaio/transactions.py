@@ -14,6 +14,7 @@ from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
 from contracts.kafka_topics import KafkaTopic
 from contracts.record_sizes import record_bytes
+from contracts.wall_clock import epoch_ms
 from kafkaio.clients import new_transactional_producer
 from kafkaio.destinations import DestinationLostError, Destinations
 from kafkaio.producing import OnDelivery, RecordHeaders, flush, produce_blocking
@@ -35,10 +36,10 @@ _ABORT = 2.0  # seconds; if this is too short, the next producer with the same i
 
 
 class RecordWriter:
-    """Writes with any producer, from a thread that may block."""
+    """Writes one batch with any producer, from a thread that may block. Its records share a timestamp."""
 
     def __init__(self, producer: Producer, kafka: Kafka) -> None:
-        self._producer, self._kafka = producer, kafka
+        self._producer, self._kafka, self._at_ms = producer, kafka, epoch_ms()
         self.patience = round_trip(kafka).patience()
         """Seconds for each step that waits for replication."""
         self._lost: Callable[[], set[str]] = set
@@ -65,7 +66,15 @@ class RecordWriter:
             log.warning("Dropped a record for %s: it is too large for Kafka", topic)
             return
         try:
-            self._producer.produce(topic, value, key, partition, on_delivery=on_delivery, headers=headers)  # type: ignore[arg-type] # invariance only
+            self._producer.produce(
+                topic,
+                value,
+                key,
+                partition,
+                on_delivery=on_delivery,
+                timestamp=self._at_ms,
+                headers=headers,  # type: ignore[arg-type] # invariance only
+            )
         except BufferError:
             self._producer.poll(0)  # delivery reports take up room until they are served
             produce_blocking(

@@ -45,6 +45,7 @@ from identity.dump import is_loaded, is_unused, load_rows
 from kafkaio import KafkaConnection, KafkaError
 from kafkaio import Message as Record
 from kafkaio.clients import new_producer
+from kafkaio.clock_watch import ClockWatch
 from kafkaio.offsets import Offsets
 from kafkaio.producing import flush, produce_blocking
 from kafkaio.topics import delete_records
@@ -102,6 +103,7 @@ def restore(
         target.check(partitions, store, database)
         with recorded(f"Restored the backup in {path.absolute()}", backup=backup.manifest.id), admin_errors():
             rules = target.begin(partitions, replication, notify)
+            ClockWatch(kafka, topics).check()  # Kafka's retention counts from the records' timestamps
             if database is not None:
                 restore_database(backup, database)
             logs = _Logs(administration, target.is_repeated)

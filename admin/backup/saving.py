@@ -27,6 +27,7 @@ from identity.database import Database
 from identity.dump import dump_rows
 from kafkaio import KafkaConnection
 from kafkaio.admin.inspection import Inspector
+from kafkaio.clock_watch import ClockWatch
 from kafkaio.record_limits import record_limit
 from kafkaio.settings_log import SettingsLog
 from stores.port import Store
@@ -62,6 +63,8 @@ def save(
             raise UsageError(
                 f"Kafka at {kafka} has no topic {topics.publishes}: check --kafka and --topic-prefix."
             )
+        if topics.clock in logs.existing:
+            ClockWatch(kafka, topics).check()  # connected sessions are saved as having ended now
         settings = SettingsLog(kafka, topics).read()
         _check_store(logs, settings, store)
         writer, was_quiet = stack.enter_context(closing(Writer(path, notify))), not _running_nodes(settings)

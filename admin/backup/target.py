@@ -62,7 +62,7 @@ class Target:
         used = [
             (name, number)
             for name, one in found.items()
-            if name != topics.states
+            if name not in (topics.states, topics.clock)
             for number in range(one.partitions)
         ]
         if used and not self.is_repeated and any(Offsets(self.kafka, committed=False).ends_of(used).values()):

@@ -98,6 +98,7 @@ def administration(
         from admin.cluster.sinks import SinkUrls
         from admin.console.mount import mount_console
         from admin.console.view import HOME
+        from kafkaio.clock_watch import ClockWatch
     except ModuleNotFoundError as error:
         raise AdminError(f"The administration needs {error.name}: install sluicemq[admin].") from error
 
@@ -114,9 +115,11 @@ def administration(
         )
     with plain_errors():
         opened = open_or_create(database)
-    clients = cluster = None
+    clients = cluster = clock = None
     try:
         if connection is not None:
+            clock = ClockWatch(connection, names)
+            clock.start()
             clients = _open_clients(connection, topic_prefix, store)
             cluster = ObservedCluster(
                 ClusterSettings(connection, topic_prefix, SinkUrls(store, message_store, statistics_store))
@@ -147,6 +150,8 @@ def administration(
             f"Cannot listen on {error.filename} ({error.strerror}): give another address."
         ) from error
     finally:
+        if clock is not None:
+            clock.stop()
         for part in (clients, cluster):
             if part is not None:
                 part.close()

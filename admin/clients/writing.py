@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Sequence
 
+from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
 from kafkaio.clients import new_producer
 from kafkaio.records import position_of
@@ -39,7 +40,7 @@ class Writer:
         try:
             producer.produce(
                 topic, value, key, partition, on_delivery=lambda error, message: reports.put((error, message)),
-                headers=list(headers),
+                timestamp=epoch_ms(), headers=list(headers),
             )  # fmt: skip
         except BufferError:
             raise KafkaException(KafkaError(KafkaError._QUEUE_FULL)) from None

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from functools import partial
 
 from contracts.kafka_topics import KafkaTopic
+from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaError, KafkaException, Producer
 from kafkaio.clients import new_best_effort_producer
 from kafkaio.connection_watch import ConnectionWatch
@@ -61,7 +62,9 @@ class BestEffortWriter:
         self._pending[topic.name, partition] += size
         report = partial(self._report, topic, partition, size, failed)
         try:
-            self._producer.produce(topic.name, value, partition=partition, on_delivery=report)
+            self._producer.produce(
+                topic.name, value, partition=partition, on_delivery=report, timestamp=epoch_ms()
+            )
         except BufferError:
             self._loop.call_soon(report, KafkaError(KafkaError._QUEUE_FULL), None)
         except KafkaException as error:

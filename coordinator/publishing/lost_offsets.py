@@ -15,6 +15,7 @@ from contracts import retained_record, state_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import decode_route
 from contracts.state_record import GatewayState, RouterState
+from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException, Message
 from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
@@ -124,7 +125,7 @@ def _pad(kafka: Kafka, offsets: Offsets, topic: str, partition: int, target: int
     end = offsets.end(topic, partition)
     while end < target:
         for _ in range(min(_CHUNK, target - end)):
-            producer.produce(topic, b"", key, partition)
+            producer.produce(topic, b"", key, partition, timestamp=epoch_ms())
         unsent = producer.flush(START_SECONDS)
         before, end = end, offsets.end(topic, partition)
         if unsent or end == before:

@@ -13,6 +13,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.link import envelope
 from contracts.link.leases import Fence
 from contracts.session_record import SessionRecord
+from contracts.wall_clock import epoch_ms
 from coordinator.sessions.leases import Leases
 from kafkaio import Kafka, KafkaException, Producer
 from kafkaio.clients import new_best_effort_producer
@@ -63,6 +64,8 @@ class Fences:
             self._producer = new_best_effort_producer(self._kafka)
         try:
             self._producer.poll(0)
-            self._producer.produce(self._topics.uplink(session.node), value, None, 0, headers=list(headers))
+            self._producer.produce(
+                self._topics.uplink(session.node), value, None, 0, timestamp=epoch_ms(), headers=list(headers)
+            )
         except (BufferError, KafkaException) as error:
             log.warning("Cannot write to the uplink of edge %s; retrying: %s", session.node, error)

@@ -4,6 +4,7 @@ KafkaIOError
 ├── KafkaConfigError      the client properties cannot be used
 ├── OffsetsRewoundError   a partition ends before an offset that was already used
 ├── SettingsConflictError a setting differs from the cluster's
+├── ClockConflictError    this machine's clock is far from Kafka's, and either may be wrong
 ├── KafkaAccessError      the TLS handshake, authentication or authorization failed
 └── KafkaNotReadyError    Kafka is unreachable, or a topic is missing
 """
@@ -23,6 +24,10 @@ class OffsetsRewoundError(KafkaIOError):
 
 class SettingsConflictError(KafkaIOError):
     """A binding setting differs from the cluster's."""
+
+
+class ClockConflictError(KafkaIOError):
+    """This machine's clock is far from Kafka's, and either may be wrong."""
 
 
 class KafkaAccessError(KafkaIOError):

@@ -217,6 +217,7 @@ def test_kafka_topic_names() -> None:
         ("tbmq.sys.edges", 5),
         ("tbmq.client.attachments", 7),
         ("tbmq.sys.router", 3),
+        ("tbmq.sys.clock", 3),
     ]
     assert [(topic.name, topic.partitions) for topic in topics.of_node("gw-1")] == [
         (topics.downlink_prefix + "gw-1", 1),

@@ -56,6 +56,7 @@ def restore_again(database, settings, tmp_path, monkeypatch):
         monkeypatch.setattr(module, name, lambda *_: kafka)
     monkeypatch.setattr(target.Target, "begin", lambda *_: OrderingRules())
     monkeypatch.setattr(target.Target, "finish", lambda _: None)
+    monkeypatch.setattr(restoring, "ClockWatch", MagicMock())
     return lambda store, database: restoring.restore(
         writer.path, None, TOPICS, store, database, None, 1, print
     )

@@ -59,7 +59,7 @@ class Producer:
     def __init__(self, world):
         self._world, self._queue = world, []
 
-    def produce(self, topic, value, key, _partition, on_delivery, headers):
+    def produce(self, topic, value, key, _partition, on_delivery, headers, **_):
         self._queue.append((topic, value, key, headers, on_delivery))
 
     def flush(self, _seconds):

@@ -1,0 +1,39 @@
+"""Decides which clock to believe, so that no single machine does. Pure.
+
+A clock is given as the time of this machine's uptime 0. Two brokers outvote any other clock, because a node may share
+its machine with one broker. A single broker can confirm a clock, but never replaces it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kafkaio.broker_clocks import Reading
+
+CLOSE_MS = 1_000
+"""A clock this near is used as it is. It is less than the tolerance, so that one at the limit does not alternate."""
+TOLERANCE_MS = 5_000
+"""Clocks that differ by less agree."""
+
+
+def confirmed_clock(machine_ms: int, used_ms: int, readings: Sequence[Reading], brokers: int) -> int | None:
+    """The clock to use from now on; None unless two brokers, or the only one, confirm any.
+
+    Args:
+        machine_ms: This machine's clock.
+        used_ms: The clock in use, which has not followed the machine's steps.
+        readings: At most one for each broker.
+        brokers: How many could have answered.
+    """
+    quorum = 1 if brokers == 1 else 2
+    candidates = [
+        (machine_ms, CLOSE_MS, quorum),
+        (used_ms, TOLERANCE_MS, quorum),
+        (machine_ms, TOLERANCE_MS, quorum),
+        # The latest first: a slow answer makes a clock look early.
+        *((at_ms, TOLERANCE_MS, 2) for at_ms in sorted((one.earliest_ms for one in readings), reverse=True)),
+    ]
+    for at_ms, tolerance_ms, votes in candidates:
+        if sum(abs(one.ahead_of(at_ms)) <= tolerance_ms for one in readings) >= votes:
+            return at_ms
+    return None
