@@ -11,10 +11,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields, is_dataclass
 from typing import Any
 
-from sqlalchemy import ColumnElement, delete, func, or_, select
+from sqlalchemy import ColumnElement, func, or_, select
 
 from identity.changes import MOST_ITEMS
 from identity.database import BATCH_ROWS, Database
+from identity.expiry import delete_expired
 from identity.models import AuditRow
 
 DEFAULT_DAYS = 365.0
@@ -58,12 +59,11 @@ class AuditTrail:
     def record(
         self, user: str, source: str, address: str, action: str, details: Mapping[str, Any], summary: str = ""
     ) -> None:
-        """Add an entry, and delete the expired ones."""
+        """Add an entry, and delete some expired ones."""
         now_ms = self._database.now_ms()
         row = AuditRow(
             id=f"{time.time_ns():020}{secrets.token_hex(6)}",
             at=now_ms,
-            expires_at=now_ms + self._retention_ms,
             user_name=_storable(user),
             source=source,
             address=_storable(address),
@@ -71,7 +71,10 @@ class AuditTrail:
             details=json.dumps(_bounded(details) | {_SUMMARY: _bounded([summary])}, ensure_ascii=False),
         )
         with self._database.writing() as session:
-            session.execute(delete(AuditRow).where(AuditRow.expires_at <= now_ms))
+            # By a clock that is behind, the entry could have expired already.
+            newest_ms = session.scalar(select(AuditRow.at).order_by(AuditRow.id.desc()).limit(1))
+            row.expires_at = max(now_ms, newest_ms or 0) + self._retention_ms
+            delete_expired(session, AuditRow.id, AuditRow.at, AuditRow.expires_at, now_ms)
             session.add(row)
 
     def count(self, search: str = "") -> int:

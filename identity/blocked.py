@@ -98,10 +98,12 @@ class BlockedClients:
     def drop_expired(self) -> int:
         """Delete expired entries and return their count. Access does not change, so neither does the revision."""
         with self._database.writing() as session:
-            gone = delete(BlockedRow).where(BlockedRow.expires_at <= self._database.now_ms())
-            count = delete_rows(session, gone)
+            is_expired = BlockedRow.expires_at <= self._database.now_ms()
+            rows = session.scalars(select(BlockedRow).where(is_expired).limit(MOST_ITEMS))
+            first = [Block(Subject(r.subject), r.value, r.is_pattern, r.reason, r.expires_at) for r in rows]
+            count = delete_rows(session, delete(BlockedRow).where(is_expired))
         if count:
-            record_change("Removed the expired blocks", count=count)
+            record_change("Removed the expired blocks", count=count, blocks=first)
         return count
 
 

@@ -6,7 +6,6 @@ that sees a revision sees all changes up to it. All calls block, so gateways mak
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum
@@ -14,6 +13,7 @@ from enum import StrEnum
 from sqlalchemy import Connection, Delete, Engine, exc, select, update
 from sqlalchemy.orm import Session
 
+from contracts.wall_clock import epoch_ms
 from identity.engine import create, shown
 from identity.errors import DatabaseUnavailableError
 from identity.models import RevisionRow
@@ -35,10 +35,14 @@ class Group(StrEnum):
     AUTHENTICATION = "authentication"
 
 
+def _epoch_seconds() -> float:
+    return epoch_ms() / 1_000
+
+
 class Database:
     """A migrated database, created by `open_database` and shared by the repositories."""
 
-    def __init__(self, engine: Engine, shown_url: str, clock: Callable[[], float] = time.time) -> None:
+    def __init__(self, engine: Engine, shown_url: str, clock: Callable[[], float] = _epoch_seconds) -> None:
         """`engine` comes from `identity.engine.create`; `shown_url` has no password; `clock` returns epoch seconds."""
         self._engine = engine
         self._reader = sql_engine.reading(engine)
@@ -116,7 +120,7 @@ def delete_rows(session: Session, statement: Delete) -> int:
     return session.connection().execute(statement).rowcount
 
 
-def open_database(url: str, *, clock: Callable[[], float] = time.time) -> Database:
+def open_database(url: str, *, clock: Callable[[], float] = _epoch_seconds) -> Database:
     """Connect to the identity database and apply pending migrations.
 
     Args:

@@ -16,6 +16,7 @@ from identity.changes import record_change
 from identity.credentials import check_name
 from identity.database import Database, delete_rows
 from identity.errors import EntryExistsError, EntryNotFoundError
+from identity.expiry import delete_expired
 from identity.models import LoginRow, UserRow
 from identity.roles import UserRole
 
@@ -66,16 +67,14 @@ class Logins:
             user_id = session.scalars(select(UserRow.id).filter_by(name=user)).one_or_none()
             if user_id is None:
                 raise EntryNotFoundError(f"there is no user {user!r}")
-            session.execute(delete(LoginRow).where(LoginRow.expires_at <= now))
-            if (
-                name is not None
-                and session.scalars(
-                    select(LoginRow.token_key).filter_by(user_id=user_id, name=name)
-                ).one_or_none()
-            ):
-                raise EntryExistsError(
-                    f"the token {name!r} already exists: remove it, or choose another name"
-                )
+            delete_expired(session, LoginRow.token_key, LoginRow.created_at, LoginRow.expires_at, now)
+            if name is not None:
+                is_namesake = (LoginRow.user_id == user_id) & (LoginRow.name == name)
+                session.execute(delete(LoginRow).where(is_namesake, LoginRow.expires_at <= now))
+                if session.scalar(select(LoginRow.token_key).where(is_namesake)):
+                    raise EntryExistsError(
+                        f"the token {name!r} already exists: remove it, or choose another name"
+                    )
             expires_at = now + int(seconds * 1000)
             session.add(
                 LoginRow(

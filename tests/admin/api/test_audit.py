@@ -131,11 +131,12 @@ def test_entries_expire_after_their_writers_retention(services, monkeypatch):
         AuditTrail(database, days).record(
             "ann", "cli", "host", f"kept {days}", {"url": "redis://:pw@h/0?key=pw"}
         )
-    monkeypatch.setattr(type(database), "now_ms", lambda _: now_ms + 2 * 86_400_000)
-    AuditTrail(database, 1).record("ann", "cli", "host", "later", {})
+    for day in (2, 10):  # the first is a week old when the second deletes by it
+        monkeypatch.setattr(type(database), "now_ms", lambda _, day=day: now_ms + day * 86_400_000)
+        AuditTrail(database, 1).record("ann", "cli", "host", "later", {})
     monkeypatch.undo()
     found = [(one.action, one.details) for one in services.audit.entries()]
-    assert found == [("later", {}), ("kept 30", {"url": "redis://h/0"})]
+    assert found == [("later", {}), ("later", {}), ("kept 30", {"url": "redis://h/0"})]
 
 
 def test_a_node_is_drained_through_the_api(log_in, fakes, monkeypatch):
