@@ -10,7 +10,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from admin.cluster.downlinks import paused_if_allowed
 from admin.errors import AdminError
+from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from contracts.application_shares import filter_of
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
@@ -171,9 +173,18 @@ class ShareEntities:
         """
         name = self._topic(filter).name
         was_stored = self._delete_stored(filter)
-        if was_in_kafka := self.administration.remove(name):
+        if was_in_kafka := self._delete_topic(name):
             record_change(f"Deleted the Kafka topic {name}", filter=filter)
         return name if was_in_kafka or was_stored else None
+
+    @admin_errors()
+    def _delete_topic(self, name: str) -> bool:
+        administration, names = self.administration, self.names
+        found = {topic.name for topic in administration.existing([names.router, name])}
+        if found != {names.router, name}:
+            return administration.remove(name)
+        with paused_if_allowed(administration.admin.connection, names, name):
+            return administration.remove(name)
 
     def _topic(self, filter: str, partitions: int = DEFAULT_PARTITIONS) -> KafkaTopic:
         return entity_topic(self.names, filter, partitions, self.properties)

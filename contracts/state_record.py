@@ -228,7 +228,8 @@ class RouterState:
     """Whether it has the active role, or had it when it stopped."""
     takeovers: int = 0
     paused_downlinks: tuple[str, ...] | None = None
-    """Those that are unavailable or about to be removed; None from a release that ignores removals."""
+    """The downlinks and shared-subscription topics that are unavailable or about to be removed; None from a release
+    that ignores removals."""
     dropped: Mapping[str, int] = field(default_factory=dict)
     """Messages that it has dropped since it started, by the `reason` of its metric."""
     dropped_per_s: float = 0.0

@@ -14,6 +14,7 @@ from confluent_kafka.admin import AdminClient
 
 from kafkaio.admin.acls import missing_group_acls, missing_topic_acls, missing_transaction_acls
 from kafkaio.clients import READER_GROUP, new_admin
+from kafkaio.shared_clients import shared_clients
 from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 from sluicemq.kafka.security import OAuthLogin
@@ -71,6 +72,11 @@ def check_access(
             "Grant them (see docs/kafka.md), or check the topic prefix."
         )
     return True
+
+
+def denied_topics(kafka: Kafka, *, read: Collection[str] = (), write: Collection[str] = ()) -> list[str]:
+    """The missing ACLs, such as "Write on topic t", asked on the process's shared client."""
+    return list(missing_topic_acls(shared_clients(kafka).admin, read, write))
 
 
 def _connect(connection: KafkaConnection) -> AdminClient | None:

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from admin.clients.errors import ConflictError, NotFoundError, RejectedError
 from admin.clients.outcomes import recorded
 from admin.clients.writing import Writer
-from admin.cluster.downlinks import paused_downlink
+from admin.cluster.downlinks import paused_target
 from admin.cluster.states import ALIVE, StateView
 from admin.cluster.uplinks import unforwarded_records
 from admin.formatting import counted
@@ -65,7 +65,7 @@ def remove_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str) -
             raise NotFoundError(f"there is no node {node!r}")
         _forwarded_edge(kafka, topics, node, existing)
         has_routes = {topics.router, topics.downlink(node)} <= existing
-        with paused_downlink(writer, topics, view, node) if has_routes else nullcontext():
+        with paused_target(writer, topics, view, topics.downlink(node)) if has_routes else nullcontext():
             _check_stopped(view, node)  # again, because it may have started meanwhile
             edge = _forwarded_edge(kafka, topics, node, existing)
             with (

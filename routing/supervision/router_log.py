@@ -7,6 +7,7 @@ from contextlib import suppress
 from contracts import typed_json
 from contracts.kafka_topics import KafkaTopics
 from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
+from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException
 from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.topics import TopicRejectedError, create_topics, partition_count
@@ -62,7 +63,9 @@ class RouterLog:
         for record in self._log.records(REMOVALS, start, end) if start < end else ():
             if (key := record.key()) and (value := record.value()):
                 with suppress(RecordError, UnicodeDecodeError):
-                    self._removals[key.decode()] = typed_json.load(Removal, value, "a removal").until_ms
+                    until_ms = typed_json.load(Removal, value, "a removal").until_ms
+                    # A writer whose clock is ahead must not pause the topic for longer than it meant to.
+                    self._removals[key.decode()] = until_ms - max(0, record.timestamp()[1] - epoch_ms())
         self._removals_end = end
         return self._removals
 

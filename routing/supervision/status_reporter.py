@@ -36,7 +36,7 @@ def describe(
     """Return a function that gives the current state. The id defaults to the host name and process id."""
     incarnation, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), installed_version()
     name = router_id or f"{socket.gethostname()}-{os.getpid()}"
-    downlink = supervisor.topics.downlink_prefix
+    removable = supervisor.topics.downlink_prefix, supervisor.topics.application_share_prefix
 
     def state() -> RouterState:
         plan, stats = supervisor.plan, supervisor.stats
@@ -59,7 +59,9 @@ def describe(
             last_failure=stats.last_failure,
             quarantine=tuple(sorted(plan.quarantine)),
             missing=tuple(sorted(plan.missing)),
-            paused_downlinks=tuple(sorted(one for one in plan.generation.paused if one.startswith(downlink))),
+            paused_downlinks=tuple(
+                sorted(one for one in plan.generation.paused if one.startswith(removable))
+            ),
             shapes=len(plan.shapes),
             routed=tuple(offset for _, offset in sorted((routed or {}).items())),
             failing=state_record.failing_checks(health.failing()),

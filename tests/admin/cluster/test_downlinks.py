@@ -8,6 +8,7 @@ import pytest
 
 from admin.clients.errors import ConflictError
 from admin.cluster import downlinks, maintenance
+from admin.share_entities import ShareEntities
 from contracts.kafka_topics import KafkaTopics
 from tests.admin.cluster.fakes import ACTIVE, GATEWAY, FakeStates
 
@@ -52,6 +53,27 @@ def remove(monkeypatch, events):
 def test_the_deletion_waits_for_the_router(remove, events):
     remove([WRITING], WRITING, PAUSED)
     assert events == ["pause", "wait", "wait", "delete", "release"]
+
+
+@pytest.mark.parametrize("denied", [[], ["Write on topic tbmq.sys.router"]])
+def test_a_shared_subscription_topic_is_paused_too_if_the_acls_allow(monkeypatch, events, denied):
+    name, states = TOPICS.application_share("a/+"), FakeStates()
+    states.say(WRITING)
+
+    def wait(_):
+        events.append("wait")
+        states.say(replace(ACTIVE, paused_downlinks=(name,)))
+
+    monkeypatch.setattr(downlinks, "time", MagicMock(sleep=wait, monotonic=lambda: 0))
+    monkeypatch.setattr(downlinks, "denied_topics", lambda *_, **__: denied)
+    monkeypatch.setattr(downlinks, "StateReader", lambda *_: states)
+    monkeypatch.setattr(
+        downlinks, "Writer", lambda _: MagicMock(write=lambda *record, **_: events.append(record[1].decode()))
+    )
+    administration = MagicMock(remove=lambda _: events.append("delete"))
+    administration.existing.return_value = [TOPICS.of_router(), TOPICS.of_application_share("a/+")]
+    ShareEntities(administration, TOPICS).remove("a/+")
+    assert events == (["delete"] if denied else [name, "wait", "delete", name])
 
 
 def test_a_node_that_starts_meanwhile_keeps_its_topics(remove, events):

@@ -6,6 +6,7 @@ import pytest
 
 from contracts.kafka_topics import KafkaTopic
 from contracts.router_record import KEY, POSITIONS, REMOVALS
+from contracts.wall_clock import epoch_ms
 from routing.errors import CheckpointError
 from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
@@ -34,6 +35,13 @@ def test_routers_create_and_share_the_topic(kafka, topics):
         broker.flush()
         first.claim()
         assert first.removals() == second.removals() == {"downlink": until_ms}
+
+    ahead_ms = epoch_ms() + 86_400_000  # the writer's clock
+    broker.producer.produce(
+        topics.router, b'{"until_ms":%d}' % (ahead_ms + 2_000), b"downlink", REMOVALS, timestamp=ahead_ms
+    )
+    broker.flush()
+    assert 0 < first.removals()["downlink"] <= epoch_ms() + 2_000
 
     broker.producer.produce(topics.router, b"junk", KEY, POSITIONS)
     broker.flush()
