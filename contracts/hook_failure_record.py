@@ -9,6 +9,9 @@ import msgspec
 
 from sluicemq.formats.errors import RecordError
 
+INVALID_TOPIC, TOO_LARGE = "INVALID_TOPIC", "TOO_LARGE"
+"""The errors of a transformation whose output cannot be routed."""
+
 
 class HookFailure(msgspec.Struct, frozen=True):
     """It never holds the payload, which the hook may have been meant to redact."""
@@ -21,7 +24,9 @@ class HookFailure(msgspec.Struct, frozen=True):
     offset: int
     """In `tbmq.msg.all`."""
     error: str
-    """Spark's error condition, or the name of a Java exception."""
+    """Spark's error condition, the name of a Java exception, `INVALID_TOPIC` or `TOO_LARGE`."""
+    is_dropped: bool = False
+    """Whether the message is lost because of it."""
 
 
 _DECODER = msgspec.json.Decoder(HookFailure)

@@ -351,6 +351,14 @@ class KafkaTopics(MessageTopics):
         """The messages on which a hook has failed; a router with hooks creates it."""
         return KafkaTopic(f"{self.prefix}.sys.hook.failures", 1, {"retention.ms": str(_DAY_MS)})
 
+    def of_drops(self) -> KafkaTopic:
+        """The messages that the router drops; it creates the topic when it first expects a drop."""
+        return KafkaTopic(f"{self.prefix}.sys.router.drops", 1, {"retention.ms": str(_DAY_MS)})
+
+    def is_for_reports(self, name: str) -> bool:
+        """Whether the router's tasks write reports to this Kafka topic."""
+        return name in (self.of_drops().name, self.of_hook_failures().name)
+
     def of_diverted(self) -> KafkaTopic:
         """The records that Kafka integrations cannot deliver; their job creates it."""
         return KafkaTopic(f"{self.prefix}.msg.diverted", 1, _INTAKE | {"retention.ms": str(30 * _DAY_MS)})

@@ -31,6 +31,9 @@ class PositionRecord:
     """Kafka's id of the `tbmq.msg.all` that the offsets refer to."""
     quarantine: tuple[str, ...] = ()
     """Missing topics on which a query has failed."""
+    table_versions: tuple[int, ...] | None = None
+    """By partition of `tbmq.client.subscriptions`, an offset that the tables of the router's queries have reached.
+    None if each batch loads its own table, or from a release that does not tell."""
 
 
 @dataclass(frozen=True)

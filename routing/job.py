@@ -28,13 +28,13 @@ from kafkaio import Kafka
 from kafkaio.arguments import add_kafka_options, parsed_kafka
 from routing.access import check_router_access
 from routing.connection_options import connection_options
-from routing.drop_counts import DropCounts
 from routing.errors import HooksError, RoutingError
 from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.failure_log import FailureLog
 from routing.hooks.hooks import Hooks
 from routing.pipeline import route
 from routing.records import stream_publishes, write_records
+from routing.report_log import ReportLog
 from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
 from routing.shared_array import is_local
 from routing.size_guard import size_limits
@@ -49,7 +49,7 @@ from routing.supervision.overlap import PreparedQuery
 from routing.supervision.planning import QueryPlan
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.survey import read_table
-from routing.transforms.drops import Keep, uncounted
+from routing.transforms.drops import Keep, reported_to, uncounted
 from routing.transforms.old_markers import drop_old_markers
 from routing.transforms.routed import ReroutedRange
 from sluicemq.formats.errors import ContractError
@@ -240,12 +240,7 @@ def prepare_query(
     if is_local(spark) and settings.rollover_seconds is not None and plan.source_ends:
         skipped = SkippedOffsets(spark, len(plan.source_ends))
         publishes = skipped.drop_skipped(publishes)
-    # The routes to a missing downlink, as in a restored cluster, are those of offline clients, who miss nothing.
-    missing = {
-        name
-        for name in plan.skipped.difference(generation.paused)
-        if not name.startswith(settings.topics.downlink_prefix)
-    }
+    missing = plan.lost_targets(settings.topics)
     records = route(
         publishes=drop_old_markers(publishes, plan.source_ends or {}),
         routes=_read_routes(spark, settings, plan, missing),
@@ -319,20 +314,26 @@ def _read_routes(
     )
 
 
+def _keep(plan: QueryPlan, settings: Settings, drop_log: ReportLog) -> Keep:
+    """Only a plan that can drop a record needs the topic for reports."""
+    drop_log.error = None
+    can_drop = plan.exact_guard or plan.lost_targets(settings.topics)
+    return reported_to(topic) if can_drop and (topic := drop_log.prepare()) else uncounted
+
+
 def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None) -> Supervisor:
     def is_alive() -> bool:
         if not jvm.is_alive():
             supervisor.stop()  # an idle standby would not notice
         return not jvm.is_gone
 
-    drops = DropCounts(spark) if is_local(spark) else None
-    keep = drops.keep if drops else uncounted
+    drop_log = ReportLog(settings.kafka, settings.topics.of_drops())
     is_contested = settings.trigger != "available-now"
     election = Election(is_contested=is_contested)
     heartbeats = Heartbeats(settings.kafka, settings.topics.router, election, is_alive)
     supervisor = Supervisor(
         prepare=lambda plan: prepare_query(
-            spark, settings, plan, hooks.for_plan(plan) if hooks else None, keep
+            spark, settings, plan, hooks.for_plan(plan) if hooks else None, _keep(plan, settings, drop_log)
         ),
         started=lambda: _write_line(sys.stdout, STARTED),
         kafka=settings.kafka,
@@ -346,9 +347,8 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         role_changed=lambda is_active: _write_line(sys.stdout, ACTIVE if is_active else STANDING_BY),
         keep_warm=lambda plan: rehearse(spark, settings, plan),
         hooks=hooks,
+        drop_log=drop_log,
     )
-    if drops:
-        supervisor.metrics.registry.register(drops)
     return supervisor
 
 

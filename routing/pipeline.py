@@ -8,14 +8,16 @@ from typing import Protocol
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from contracts.drop_record import MISSING_TOPIC, OVERSIZE
 from contracts.kafka_topics import KafkaTopics
 from routing.columns.caching import built_once
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from routing.transforms.candidates import explode_candidates
-from routing.transforms.drops import OVERSIZE, Keep, uncounted
+from routing.transforms.drops import Keep, uncounted
 from routing.transforms.publishes import has_room, read_publishes
 from routing.transforms.routed import ReroutedRange, address_records
 from routing.transforms.targets import join_routes
+from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
 
@@ -69,29 +71,36 @@ def route(
         limits: Larger records are dropped.
         fences_from: The end offsets of `tbmq.msg.all`, read before `shapes` and `routes`. The query fails at a later
             fence that requires a newer table, so it must not start after these offsets. None ignores all fences.
-        missing: The part of `quarantine` whose messages are not routed later.
-        keep: Drops those messages, and the records that exceed Kafka's limits.
+        missing: The part of `quarantine` whose messages are lost.
+        keep: Drops their records and, with `exact_guard`, those that exceed Kafka's limits.
 
     Returns:
         topic, key, value, headers: what Spark's Kafka sink takes. One row for each (message, filter, target) whose kind
         takes the message's QoS, and for a probe one for each partition of the subscription table.
     """
-    keep_fitting = keep if exact_guard else uncounted  # until then, the limit is above any gateway's
     if hooks is None:
-        messages = read_publishes(publishes, exact_guard, limit=limits.routed, keep=keep_fitting)
-        targets = _targets(messages, routes, shapes, (), fences_from)
-        return address_records(
-            targets, topics, generation, quarantine, backlog=backlog, missing=missing, keep=keep
-        )
-    hooked = hooks.publishes(publishes, exact_guard)
-    if limits.routed < LARGEST_RECORD_BYTES:  # hooks apply only that limit
-        hooked = keep_fitting(hooked, has_room(exact_guard, limits.routed), OVERSIZE)
-    targets = _targets(hooked, routes, shapes, hooks.kafka_topics, fences_from)
-    has_rules = hooks.makes_more if hasattr(hooks, "makes_more") else hooks.has_rules  # its earlier name
-    records = address_records(
-        targets, topics, generation, quarantine, has_rules, hooks.kafka_topics, backlog, missing, keep
-    )
-    return drop_oversize(records, limits.rule_topics, keep_fitting)
+        messages = read_publishes(publishes, limit=LARGEST_RECORD_BYTES if exact_guard else limits.routed)
+        has_rules, kafka_topics = False, frozenset[str]()
+    else:
+        messages = hooks.publishes(publishes, exact_guard)
+        if limits.routed < LARGEST_RECORD_BYTES and not exact_guard:  # hooks apply only that limit
+            messages = messages.where(has_room(False, limits.routed))
+        has_rules = hooks.makes_more if hasattr(hooks, "makes_more") else hooks.has_rules  # its earlier name
+        kafka_topics = hooks.kafka_topics
+    if exact_guard:  # until then, the limit is above any gateway's
+        # Measured once, but dropped after the join: without a target, nobody misses the message.
+        messages = messages.withColumn("fits", has_room(True, limits.routed))
+
+    def drop(records: DataFrame) -> DataFrame:
+        if exact_guard:
+            records = keep(records, F.col("fits"), OVERSIZE)
+        if missing:
+            is_lost = F.col("topic").isin(*sorted(missing)) & (F.col("filter") != PROBE_KEY)
+            records = keep(records, ~is_lost, MISSING_TOPIC)
+        return drop_oversize(records, limits.rule_topics, keep if exact_guard else uncounted)
+
+    targets = _targets(messages, routes, shapes, kafka_topics, fences_from)
+    return address_records(targets, topics, generation, quarantine, has_rules, kafka_topics, backlog, drop)
 
 
 def _targets(

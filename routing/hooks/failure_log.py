@@ -1,39 +1,29 @@
-"""Follows the reports that tasks write when a hook fails, for the driver's log, metrics and status.
-
-They travel through Kafka, because a real-time task tells the driver nothing before it ends.
-"""
+"""Follows the reports that tasks write when a hook fails, for the driver's log, metrics and status."""
 
 from __future__ import annotations
 
 import logging
 import math
-import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from contracts import hook_failure_record
+from contracts.drop_record import HOOK_FAILURE, Drop
 from contracts.hook_failure_record import HookFailure
 from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.topics import create_topics
-from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaIOError
+from kafkaio import Kafka
+from routing.report_log import ReportLog
 from telemetry.escaping import printable
 from telemetry.health import Failure
 
 WARNING_SECONDS = 300.0
 """How long status shows a hook's last failure."""
-_POLL = 1.0  # seconds
 _LOG_INTERVAL = 10.0  # seconds between the lines about one hook
-_CREATE = 5.0  # seconds; the query's start waits for it
-_LAST_READ = 5.0  # seconds; the router's exit waits for it
 _TOPIC_CHARACTERS = 200
 
 _log = logging.getLogger(__name__)
@@ -103,56 +93,27 @@ class FailureTally(Collector):
 
 
 class FailureLog:
-    """`tbmq.sys.hook.failures`, read with the process's shared clients."""
+    """`tbmq.sys.hook.failures`."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
         self.tally = FailureTally()
-        self._kafka, self._topic = kafka, topics.of_hook_failures()
-        self._position: int | None = None
-
-    def prepare(self) -> str | None:
-        """The topic that the next query reports to. None if it is unusable: hooks then fail without a report."""
-        try:
-            create_topics(self._kafka, [self._topic], seconds=_CREATE)
-            if self._position is None:
-                self._position = Offsets(self._kafka).end(self._topic.name)
-        except (KafkaIOError, KafkaException) as error:
-            _log.warning("Failures of hooks cannot be reported to %s: %s", self._topic.name, error)
-            return None
-        return self._topic.name
+        self.reports = ReportLog(kafka, topics.of_hook_failures())
 
     @contextmanager
-    def following(self, is_active: Callable[[], bool]) -> Iterator[None]:
-        """Read new reports during the block. A standby skips them."""
-        stopping = threading.Event()
+    def following(self, is_routing: Callable[[], bool], dropped: Callable[[Drop], None]) -> Iterator[None]:
+        """Read new reports during the block, and pass on those of lost messages. A standby skips them."""
 
-        def follow() -> None:
-            while not stopping.wait(_POLL):
-                self._read(is_active(), stopping.is_set)
-                self.tally.log()
+        def take(value: bytes | None) -> None:
+            failure = hook_failure_record.decode(value)
+            self.tally.add(failure)
+            if failure.is_dropped:
+                dropped(Drop(HOOK_FAILURE, failure.partition, failure.offset))
 
-        thread = threading.Thread(target=follow, name="hook-failures", daemon=True)
-        thread.start()
         try:
-            yield
+            with self.reports.following(take, is_routing, self.tally.log):
+                yield
         finally:
-            stopping.set()
-            thread.join()
-            deadline = time.monotonic() + _LAST_READ
-            self._read(is_active(), lambda: time.monotonic() > deadline)
             self.tally.log(interval=0)
-
-    def _read(self, is_active: bool, is_cancelled: Callable[[], bool]) -> None:
-        if self._position is None:
-            return
-        topic = self._topic.name
-        with suppress(KafkaIOError, KafkaException):  # the next poll continues
-            end = Offsets(self._kafka, is_cancelled=is_cancelled).end(topic)
-            reader = RangeReader(self._kafka, is_cancelled=is_cancelled)
-            for record in reader.records(topic, 0, self._position if is_active else end, end):
-                with suppress(RecordError):
-                    self.tally.add(hook_failure_record.decode(record.value()))
-            self._position = end
 
 
 def _shown(topic: str) -> str:

@@ -14,7 +14,7 @@ from contracts.kafka_topics import KafkaTopics
 from routing.errors import HooksError
 from routing.hooks.analysis import describe_error, lenient
 from routing.hooks.configuration import HooksConfiguration, Rule, read_configuration
-from routing.hooks.messages import as_messages, as_publishes
+from routing.hooks.messages import as_messages
 from routing.hooks.rules import apply_rules
 from routing.hooks.transformations import handle_failures, load_lookup, transform
 from routing.transforms.publishes import read_publishes
@@ -90,8 +90,7 @@ class Hooks:
                 lookups = {one.name: load_lookup(records, one) for one in configuration.lookups}
                 for transformation in configuration.transformations:
                     messages, changed = transform(as_messages(found, applies), transformation, lookups)
-                    messages = handle_failures(messages, transformation, self.reports_to)
-                    found = as_publishes(messages, changed, exact_guard)
+                    found = handle_failures(messages, changed, transformation, exact_guard, self.reports_to)
             if not self._rules:
                 return found.drop("timestamp")
             conditions = [applies for configuration, applies in versions for _ in configuration.rules]

@@ -12,13 +12,11 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.columns.candidates import is_unlisted
-from routing.transforms.publishes import has_room
 from sluicemq.columns.header_values import header_number, header_text, header_value, user_properties
 from sluicemq.columns.headers import HEADERS_DDL, USER_PROPERTIES_DDL, user_property_header
 from sluicemq.columns.validity import is_topic_name
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import ROUTES_DDL
-from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 WRITABLE = {
     "topic": "string",
@@ -29,7 +27,8 @@ WRITABLE = {
 SOURCE = "_record"
 """The column that holds the input record."""
 _UINT32 = 0xFFFF_FFFF
-_KEPT = ("topic", "value", "headers", "partition", "offset", "hits", "timestamp")
+PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits", "timestamp")
+"""The columns that `as_messages` takes."""
 
 
 def as_messages(publishes: DataFrame, applies: Column | None = None) -> DataFrame:
@@ -41,7 +40,7 @@ def as_messages(publishes: DataFrame, applies: Column | None = None) -> DataFram
     """
     headers = F.col("headers")
     bypasses = is_unlisted(F.col("topic"))
-    source = F.struct(*_KEPT, (bypasses if applies is None else bypasses | ~applies).alias("passes_by"))
+    source = F.struct(*PUBLISH, (bypasses if applies is None else bypasses | ~applies).alias("passes_by"))
     return publishes.select(
         "topic",
         F.col("value").alias("payload"),
@@ -63,35 +62,32 @@ def as_messages(publishes: DataFrame, applies: Column | None = None) -> DataFram
     )
 
 
-def as_publishes(messages: DataFrame, changed: Collection[str], exact_guard: bool) -> DataFrame:
-    """Messages → publishes, with the columns that `as_messages` takes.
+def as_publishes(messages: DataFrame, changed: Collection[str], kept: Collection[str]) -> DataFrame:
+    """Messages → the columns of `PUBLISH`, and `has_topic`: false if the new topic is null or fails `is_topic`.
 
-    One row in, at most one row out. Drops messages that are now too large, or whose new topic is null or fails
-    `is_topic`. Probes and `$` topics keep their original values.
+    One row in, one row out. Probes and `$` topics keep their original values.
 
     Args:
         messages: `_record` and the changed columns of `WRITABLE`.
         changed: The names of those columns.
-        exact_guard: See `read_publishes`.
+        kept: Other columns to pass through.
     """
     source = F.col(SOURCE)
     passes_by = source["passes_by"]
-    columns = {name: source[name] for name in _KEPT}
-    kept = F.lit(True)
+    columns = {name: source[name] for name in PUBLISH} | {"has_topic": F.lit(True)}
     if "topic" in changed:
         columns["topic"] = F.when(passes_by, source["topic"]).otherwise(F.col("topic"))
         columns["hits"] = F.when(
             passes_by | F.equal_null(F.col("topic"), source["topic"]), source["hits"]
         ).otherwise(matching_hits(source["hits"], F.col("topic")))
-        kept = passes_by | F.coalesce(is_topic(F.col("topic")), F.lit(False))
+        columns["has_topic"] = passes_by | F.coalesce(is_topic(F.col("topic")), F.lit(False))
     if "payload" in changed:
         payload = F.coalesce(F.col("payload").cast("binary"), F.lit(b""))
         columns["value"] = F.when(passes_by, source["value"]).otherwise(payload)
     if "user_properties" in changed:
         others = with_properties(source["headers"], F.col("user_properties"))
         columns["headers"] = F.when(passes_by, source["headers"]).otherwise(others)
-    found = messages.where(kept).select(*(column.alias(name) for name, column in columns.items()))
-    return found.where(has_room(exact_guard, LARGEST_RECORD_BYTES)) if changed else found
+    return messages.select(*(column.alias(name) for name, column in columns.items()), *kept)
 
 
 def is_topic(topic: Column) -> Column:

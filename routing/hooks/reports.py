@@ -13,12 +13,13 @@ KAFKA_ONLY = "\0\0"
 """Topic prefix of a row that goes only to a Kafka topic, so that no filter matches it and no hook sees it."""
 
 
-def as_report(publish: Column, hook: str, error: Column, kafka_topic: str) -> Column:
+def as_report(publish: Column, hook: str, error: Column, is_dropped: Column, kafka_topic: str) -> Column:
     """A struct with topic, value, headers, partition, offset and hits → the same struct, as its failure's report."""
     report = F.struct(
         F.lit(hook).alias("hook"),
         *(publish[name].alias(name) for name in ("topic", "partition", "offset")),
         error.alias("error"),
+        is_dropped.alias("is_dropped"),
     )
     route = F.struct(F.lit(hook), F.lit(KAFKA), F.lit(kafka_topic))
     return (

@@ -58,7 +58,7 @@ def apply_rules(
     for rule, result in zip(rules, map(F.col, attempts), strict=True):
         row = F.when(result["value"].isNotNull(), _derived(rule, result["value"]))
         if reports_to is not None:
-            report = as_report(itself, f"rule {rule.name}", result["error"], reports_to)
+            report = as_report(itself, f"rule {rule.name}", result["error"], F.lit(False), reports_to)
             row = row.when(result["error"].isNotNull(), report)
         made.append(row)
     attempted = messages.select(SOURCE, *(result.alias(name) for name, result in attempts.items()))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from contracts.hook_failure_record import INVALID_TOPIC, TOO_LARGE
 from routing.errors import HooksError
 from routing.hooks.analysis import (
     analyzed,
@@ -24,9 +25,11 @@ from routing.hooks.analysis import (
 )
 from routing.hooks.configuration import SKIP, Lookup, Statement, Transformation
 from routing.hooks.guarding import validate_plan
-from routing.hooks.messages import SOURCE, WRITABLE
+from routing.hooks.messages import PUBLISH, SOURCE, WRITABLE, as_publishes
 from routing.hooks.reports import as_report
 from routing.hooks.rewriting import ERROR, attempted
+from routing.transforms.publishes import has_room
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 MESSAGES = "messages"
 """The view name of the messages in SQL."""
@@ -80,20 +83,30 @@ def transform(
     return attempted(messages, after, changed), changed
 
 
-def handle_failures(messages: DataFrame, transformation: Transformation, reports_to: str | None) -> DataFrame:
-    """Drop the messages with an `_error`, or let them pass unchanged, as the transformation says.
+def handle_failures(
+    messages: DataFrame,
+    changed: Collection[str],
+    transformation: Transformation,
+    exact_guard: bool,
+    reports_to: str | None,
+) -> DataFrame:
+    """The result of `transform` → publishes, with the columns that `as_messages` takes.
 
-    With a Kafka topic in `reports_to`, each failure adds a report, which bypasses all hooks.
+    A message with an `_error` is dropped or passes unchanged, as the transformation says. One that now has an invalid
+    topic or is too large is dropped. With a Kafka topic in `reports_to`, each adds a report, which bypasses all hooks.
     """
     has_failed, source = F.col(ERROR).isNotNull(), F.col(SOURCE)
-    source = source.withField("passes_by", source["passes_by"] | has_failed)
-    is_persistent = F.lit(transformation.on_error == SKIP) | ~has_failed
-    others = [name for name in messages.columns if name not in (SOURCE, ERROR)]
+    marked = messages.withColumn(SOURCE, source.withField("passes_by", source["passes_by"] | has_failed))
+    fits = has_room(exact_guard, LARGEST_RECORD_BYTES) if changed else F.lit(True)
+    invalid = F.when(~F.col("has_topic"), INVALID_TOPIC).when(~fits, TOO_LARGE)
+    publishes = as_publishes(marked, changed, [SOURCE, ERROR]).withColumn("invalid", invalid)
+    is_dropped = F.col("invalid").isNotNull() | (has_failed & F.lit(transformation.on_error != SKIP))
     if reports_to is None:
-        return messages.where(is_persistent).select(*others, source.alias(SOURCE))
-    report = as_report(source, transformation.name, F.col(ERROR), reports_to)
-    rows = F.array(F.when(is_persistent, source), F.when(has_failed, report))
-    return messages.select(*others, F.explode(rows).alias(SOURCE)).where(F.col(SOURCE).isNotNull())
+        return publishes.where(~is_dropped).select(*PUBLISH)
+    error = F.coalesce(ERROR, "invalid")
+    report = as_report(source.dropFields("passes_by"), transformation.name, error, is_dropped, reports_to)
+    rows = F.array(F.when(~is_dropped, F.struct(*PUBLISH)), F.when(error.isNotNull(), report))
+    return publishes.select(F.explode(rows).alias("row")).where(F.col("row").isNotNull()).select("row.*")
 
 
 def _selected(messages: DataFrame, sql: Statement) -> DataFrame:

@@ -73,7 +73,17 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
             Failure(f"the edited hooks are rejected, and the previous ones apply: {error}") if error else None
         )
 
-    checks: dict[str, Check] = {"routing": routing, "targets": targets, "rollover": rollover, "hooks": hooks}
+    def drops() -> Failure | None:
+        error = None if supervisor.stats.state == STANDBY else supervisor.report_error
+        return Failure(f"dropped messages are not counted: {error}") if error else None
+
+    checks: dict[str, Check] = {
+        "routing": routing,
+        "targets": targets,
+        "rollover": rollover,
+        "hooks": hooks,
+        "drops": drops,
+    }
     if supervisor.hooks and supervisor.hooks.failures:
         checks["hook errors"] = supervisor.hooks.failures.tally.failure
     return checks

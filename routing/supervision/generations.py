@@ -84,11 +84,16 @@ class Position:
 
     generation: Generation
     quarantine: frozenset[str] = frozenset()
+    table_versions: tuple[int, ...] | None = None
+    """As in `PositionRecord`. Only coordinators use them."""
 
     def encode(self) -> bytes:
         """The value of its Kafka record."""
+        quarantine = tuple(sorted(self.quarantine))
         return typed_json.dump(
-            PositionRecord(**asdict(self.generation), quarantine=tuple(sorted(self.quarantine)))
+            PositionRecord(
+                **asdict(self.generation), quarantine=quarantine, table_versions=self.table_versions
+            )
         )
 
     @classmethod
@@ -102,7 +107,7 @@ class Position:
             {name: _offsets(at) for name, at in record.resumed.items()},
             record.topic_id,
         )
-        return cls(generation, frozenset(record.quarantine))
+        return cls(generation, frozenset(record.quarantine), record.table_versions)
 
 
 def _offsets(stored: Mapping[str, int]) -> SourceOffsets:

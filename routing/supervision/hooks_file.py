@@ -44,7 +44,6 @@ class HooksFile:
         self._seen: HooksConfiguration | str = self._hooks.configuration
         self._accepted: HooksConfiguration | None = None
         self._poll_at = self._validate_at = 0.0
-        self._is_unreported = False
         self.error: str | None = None
         """Why the file's present content is not in effect."""
 
@@ -63,8 +62,8 @@ class HooksFile:
 
     @property
     def needs_reloads(self) -> bool:
-        """Whether a new query could differ without an edit: by a lookup's rows, or by being able to report failures."""
-        return bool(self._hooks.configuration.lookups) or self._is_unreported
+        """Whether a new query could differ without an edit, by a lookup's rows."""
+        return bool(self._hooks.configuration.lookups)
 
     def follow(self) -> None:
         """Like `poll`, on a standby: it routes nothing, so an edit applies at once."""
@@ -82,9 +81,7 @@ class HooksFile:
         self._hooks = replace(hooks, replaced=needed)
         if self.failures is None:
             return self._hooks
-        reports_to = self.failures.prepare()
-        self._is_unreported = reports_to is None
-        return replace(self._hooks, reports_to=reports_to)
+        return replace(self._hooks, reports_to=self.failures.reports.prepare())
 
     def _read(self) -> HooksConfiguration | str:
         try:

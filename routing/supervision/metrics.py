@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
 from pyspark.sql.streaming.query import StreamingQuery
 
+from routing.supervision.drop_tally import DropTally
 from routing.supervision.router_stats import FAILED, STANDBY, STOPPED, RouterStats
 from routing.supervision.survey import Survey
 from telemetry.registry import process_registry
@@ -41,6 +42,8 @@ class RouterMetrics:
     def __init__(self, stats: RouterStats | None = None) -> None:
         registry = self.registry = process_registry("router")
         registry.register(_RoleCollector(stats or RouterStats()))
+        self.drops = DropTally()
+        registry.register(self.drops)
         self.generation = _gauge(registry, "generation", "Number of the current generation.")
         self.generation_began = _gauge(
             registry, "generation_start_time_seconds", "Start of the current generation, in Unix time."

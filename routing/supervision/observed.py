@@ -7,10 +7,11 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
+from contracts import drop_record
 from routing.supervision.checks import liveness_checks, readiness_checks, reported_checks
 from routing.supervision.jvm import Jvm
 from routing.supervision.metrics import PREFIX, last_progress
-from routing.supervision.router_stats import FAILED
+from routing.supervision.router_stats import FAILED, STANDBY
 from routing.supervision.status_reporter import describe, router_reporter
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
@@ -44,10 +45,13 @@ def observed(
         finally:
             os._exit(1)  # the main thread may be blocked in the JVM
 
+    def is_routing() -> bool:
+        return supervisor.stats.state != STANDBY
+
     watchdog = Watchdog(supervisor, abort, awaits_jvm=lambda: jvm.is_awaited)
     state = describe(supervisor, trigger, Health.of(reported_checks(supervisor, watchdog)), router_id)
     reporter = router_reporter(supervisor, state)
-    registry = supervisor.metrics.registry
+    registry, drops = supervisor.metrics.registry, supervisor.metrics.drops
     registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))
     ready = readiness_checks(supervisor, watchdog)
     with ExitStack() as stack:
@@ -60,6 +64,10 @@ def observed(
             stack.enter_context(watchdog.running())
         if supervisor.hooks and (failures := supervisor.hooks.failures):
             registry.register(failures.tally)
-            stack.enter_context(failures.following(lambda: supervisor.stats.is_active))
+            stack.enter_context(failures.following(is_routing, drops.add))
+        if drop_log := supervisor.drop_log:
+            stack.enter_context(
+                drop_log.following(lambda value: drops.add(drop_record.decode(value)), is_routing)
+            )
         stack.enter_context(serving(registry, address, ready, live=liveness_checks(watchdog)))
         yield

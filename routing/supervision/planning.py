@@ -6,7 +6,7 @@ import contextlib
 import logging
 import secrets
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -85,6 +85,19 @@ class QueryPlan:
         """The topics that this query does not write to, even for in-band routes."""
         return self.missing.union(self.quarantine, self.generation.paused)
 
+    def lost_targets(self, topics: KafkaTopics) -> frozenset[str]:
+        """The missing topics whose messages somebody misses.
+
+        The routes to a missing downlink, as in a restored cluster, are those of offline clients. An application's
+        topic without a route in the table is that of an ended session.
+        """
+        return frozenset(
+            name
+            for name in self.skipped.difference(self.generation.paused)
+            if (self.survey and name in self.survey.topics) or not name.startswith(topics.application_prefix)
+            if not name.startswith(topics.downlink_prefix) and not topics.is_for_reports(name)
+        )
+
 
 class Planner:
     """Derives each plan from the one before. Planning raises `RouteTableError` if Kafka does not answer."""
@@ -97,11 +110,15 @@ class Planner:
         scratch: Path,
         metrics: RouterMetrics,
         may_store: Callable[[], bool] = lambda: True,
+        has_fixed_tables: bool = True,
     ) -> None:
+        """`has_fixed_tables` is false if a query loads the route table for each batch."""
         self._kafka = kafka
         self._topics = topics
         self._scratch = scratch
         self._may_store = may_store
+        self._has_fixed_tables = has_fixed_tables
+        self._claimed: set[int] = set()
         self._router_log = RouterLog(kafka, topics)
         self._saved = Generation(0, None)
         self._metrics = metrics
@@ -141,8 +158,10 @@ class Planner:
             )
         topic_id = self._verify_source(position.generation, f"the position in {self._topics.router}")
         self._quarantine |= position.quarantine
+        if position.generation.number not in self._claimed:
+            self._metrics.drops.take_over(position.generation.offsets or {})
         plan = self._plan(previous, replace(position.generation, topic_id=topic_id))
-        return self._claim(self._with_new_producer(plan))
+        return self._claim(self._with_new_producer(plan), previous, position.table_versions)
 
     def succeed(self, running: QueryPlan, proven: SourceOffsets | None) -> QueryPlan:
         """Plan a generation to take over from a running one.
@@ -154,16 +173,17 @@ class Planner:
         plan = self._plan(running, self._reached(running, proven))
         if plan.skipped - running.skipped:
             plan = self._with_new_producer(plan)
-        return self._claim(plan)
+        return self._claim(plan, running, self._table_versions(running))
 
     def save(self, running: QueryPlan, proven: SourceOffsets | None = None) -> None:
         """Store the progress of a query, if it has made any. The arguments are those of `succeed`."""
+        self._follow_missing(running.lost_targets(self._topics))
         reached = self._reached(running, proven)
         if reached == self._last_saved(running) or not self._may_store():
             return
         if running.missing and running.missing & self._source.existing_topics():
             return  # only the next plan knows where the backlog of a recreated topic starts
-        self._router_log.store(Position(reached, running.quarantine))
+        self._store(Position(reached, running.quarantine, self._table_versions(running)))
         self._saved = reached
 
     def unsaved_records(self, running: QueryPlan) -> int:
@@ -203,10 +223,19 @@ class Planner:
         except RouteTableError:
             return None
 
-    def has_new_shapes(self, plan: QueryPlan) -> bool:
-        """Whether filters have shapes that the plan lacks; False if Kafka does not answer."""
-        survey = self.survey()
-        return survey is not None and not survey.shapes <= plan.shapes
+    def has_uncovered_routes(self, plan: QueryPlan) -> bool:
+        """Whether a reloaded table has shapes that the plan lacks, or routes that it would drop without a report.
+
+        False if Kafka does not answer.
+        """
+        with contextlib.suppress(RouteTableError):
+            survey = self._survey()
+            unseen = replace(plan, missing=survey.topics - self.targets.existing, survey=survey)
+            suspects = unseen.lost_targets(self._topics) - plan.lost_targets(self._topics)
+            return not survey.shapes <= plan.shapes or bool(
+                suspects and suspects - self._source.existing_topics()
+            )
+        return False
 
     def avoid(self, failure: Failure) -> bool:
         """Make later plans avoid a failure; False if no plan can."""
@@ -245,6 +274,7 @@ class Planner:
             for name, position in {**returned, **reached.resumed, **reached.paused}.items()
             if name in existing
         }
+        self._count_deleted(reached, starts)
         paused = {name: backlogs.pop(name, offsets) for name in self._to_pause(reached)}
         if new := self.targets.outages.difference(reached.paused):
             _log.error(
@@ -295,6 +325,31 @@ class Planner:
             )
         return {number: max(start, offsets.get(number, start)) for number, start in starts.items()}
 
+    def _count_deleted(self, reached: Generation, starts: SourceOffsets) -> None:
+        """Count each record that `_retained` skips once, however many targets lack it."""
+        backlogs = (reached.resumed | reached.paused).items()
+        positions = [
+            reached.offsets or starts,
+            *(at for name, at in backlogs if name in self.targets.existing),
+        ]
+        unrouted = {
+            number: min(at.get(number, start) for at in positions) for number, start in starts.items()
+        }
+        if self._may_store():
+            self._metrics.drops.add_deleted(unrouted, starts)
+
+    def _follow_missing(self, names: Iterable[str]) -> None:
+        self._metrics.drops.follow_missing({name: self.targets.last_missing_at(name) for name in names})
+
+    def _table_versions(self, running: QueryPlan) -> tuple[int, ...] | None:
+        if not self._has_fixed_tables or running.survey is None:
+            return None
+        return tuple(version for _, version in sorted(running.survey.versions.items()))
+
+    def _store(self, position: Position) -> None:
+        self._router_log.store(position)
+        self._metrics.drops.advance(position.generation.offsets or {})
+
     def _verify_source(self, reached: Generation, origin: str) -> str:
         """Return the source's topic id, unless its offsets have gone back."""
         _, topic_id = self._source.identity()
@@ -314,10 +369,15 @@ class Planner:
             ) from None
         return topic_id
 
-    def _claim(self, plan: QueryPlan) -> QueryPlan:
+    def _claim(
+        self, plan: QueryPlan, previous: QueryPlan, table_versions: tuple[int, ...] | None
+    ) -> QueryPlan:
         generation = replace(plan.generation, number=self._router_log.claim())
+        self._claimed.add(generation.number)
+        in_use = plan.lost_targets(self._topics) | self.targets.existing
+        self._follow_missing(previous.lost_targets(self._topics) & in_use)
         if self._may_store():
-            self._router_log.store(Position(generation, plan.quarantine))
+            self._store(Position(generation, plan.quarantine, table_versions))
         self._metrics.quarantined.set(len(plan.quarantine) + len(generation.paused))
         checkpoint = self._scratch / f"generation-{generation.number}-{secrets.token_hex(4)}"
         return replace(plan, generation=generation, checkpoint=checkpoint)

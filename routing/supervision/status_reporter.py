@@ -69,6 +69,7 @@ def describe(
             has_stable_id=bool(router_id),
             is_active=stats.is_active,
             takeovers=stats.takeovers,
+            dropped=supervisor.metrics.drops.totals(),
         )
 
     return state

@@ -36,6 +36,7 @@ from kafkaio.shared_clients import shared_clients
 from routing.access import check_router_access
 from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
+from routing.report_log import ReportLog
 from routing.supervision.election import Election
 from routing.supervision.hooks_file import HooksFile
 from routing.supervision.metrics import RouterMetrics
@@ -94,6 +95,8 @@ class Supervisor:
     """Called now and then on a standby, to prepare what a query with this plan would need."""
     hooks: HooksFile | None = None
     """The file that `prepare` takes its hooks from."""
+    drop_log: ReportLog | None = None
+    """Where the queries of `prepare` report their drops."""
     plan: QueryPlan = field(default_factory=QueryPlan)
     query: StreamingQuery | None = None
     """The query that runs `plan`. During a rollover both are the older generation's."""
@@ -120,7 +123,14 @@ class Supervisor:
             self.scratch,
             self.metrics,
             lambda: not self.election.is_lost,
+            has_fixed_tables=self.rollover_seconds is not None,
         )
+
+    @property
+    def report_error(self) -> str | None:
+        """Why the latest query cannot report its drops or the failures of its hooks."""
+        logs = self.drop_log, self.hooks.failures.reports if self.hooks and self.hooks.failures else None
+        return next((log.error for log in logs if log and log.error), None)
 
     def stop(self) -> None:
         """End soon, after a standby has taken over if there is one; may be called from a signal handler."""
@@ -256,7 +266,7 @@ class Supervisor:
         """Check a query that starts its own batches, and so reloads its table by itself."""
         progress = query.lastProgress
         self.stats.progressed(progress, self.topics.publishes)
-        if is_outdated or (progress is not None and self._planner.has_new_shapes(self.plan)):
+        if is_outdated or (progress is not None and self._planner.has_uncovered_routes(self.plan)):
             _log.info("Target topics or filter shapes have changed; restarting the query")
             return True
         return False
@@ -264,7 +274,8 @@ class Supervisor:
     def _refresh(self, query: StreamingQuery, is_urgent: bool, overdue: float) -> StreamingQuery | None:
         """Roll over if that changes anything, else store the position. Returns the running query; None to retry."""
         seconds = SECONDS_TO_PASS if is_urgent else SECONDS_TO_PASS + overdue
-        if is_urgent or (self.hooks and self.hooks.needs_reloads) or not self._planner.is_current(self.plan):
+        may_differ = self.report_error or (self.hooks and self.hooks.needs_reloads)
+        if is_urgent or may_differ or not self._planner.is_current(self.plan):
             return self._roll_over(query, is_urgent, seconds)
         if (proven := self._prove(query, seconds)) is None:
             return None

@@ -80,7 +80,8 @@ class TargetWatch:
         weak = {
             name: state
             for name, state in replicas.items()
-            if state.in_sync < min(state.assigned, source.in_sync) and self._topics.is_target(name)
+            if state.in_sync < min(state.assigned, source.in_sync)
+            and (self._topics.is_target(name) or self._topics.is_for_reports(name))
         }
         required: dict[str, str] = {}
         # Without DescribeConfigs, only a missing leader is detected.

@@ -9,7 +9,6 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.columns.caching import built_once
 from routing.columns.headers import publisher_headers
-from routing.transforms.drops import OVERSIZE, Keep, uncounted
 from sluicemq.columns.headers import header_bytes, in_band_routes, known_headers
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
 from sluicemq.formats.topics import MAX_TOPIC_BYTES
@@ -23,7 +22,6 @@ def read_publishes(
     exact_guard: bool = False,
     kept: Sequence[str] = (),
     limit: int = MAX_ROUTED_RECORD_BYTES,
-    keep: Keep = uncounted,
 ) -> DataFrame:
     """Decode records: key, value, headers, partition, offset → topic, value, headers, partition, offset, hits.
 
@@ -36,13 +34,12 @@ def read_publishes(
             a record compressed by a third-party producer can be too large.
         kept: Source columns to pass through.
         limit: The largest record that the destination topics accept, in bytes.
-        keep: Drops the larger ones.
     """
     filled, has_topic, decoded = _columns()
     return (
         records.select(*filled, *kept)
         .where(has_topic)
-        .transform(keep, has_room(exact_guard, limit), OVERSIZE)
+        .where(has_room(exact_guard, limit))
         .select(*decoded, *kept)
     )
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -17,9 +17,7 @@ from contracts.routed_record import RULE_STRIDE
 from routing.columns.caching import built_once
 from routing.columns.headers import answer_headers, routed_headers
 from routing.columns.offsets import has_reached
-from routing.transforms.drops import MISSING_TOPIC, Keep, uncounted
 from sluicemq.columns.headers import HEADERS_DDL
-from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import NODE_ID_PATTERN
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
 
@@ -41,8 +39,7 @@ def address_records(
     has_rules: bool = False,
     kafka_topics: Collection[str] = (),
     backlog: ReroutedRange | None = None,
-    missing: Collection[str] = (),
-    keep: Keep = uncounted,
+    drop: Callable[[DataFrame], DataFrame] = lambda records: records,
 ) -> DataFrame:
     """Build the Kafka record for each target → topic, key, value, headers.
 
@@ -61,19 +58,14 @@ def address_records(
         has_rules: Whether rules derive messages, which have virtual source partitions.
         kafka_topics: External topics that rules write to, keyed by MQTT topic.
         backlog: Limits older messages to the Kafka topics that lack them.
-        missing: The part of `quarantine` whose messages are not routed later.
-        keep: Drops those messages.
+        drop: Removes or replaces records, which still have the other columns of `targets`.
     """
-    is_possible, destination, record = _address(topics, has_rules, bool(kafka_topics))
+    is_possible, record = _address(topics, has_rules, bool(kafka_topics))
+    records = drop(targets.where(is_possible).withColumn("generation", F.lit(generation)).withColumns(record))
     if backlog is not None:
-        is_possible &= has_reached(backlog.ends, _source(has_rules)) | destination.isin(
-            *sorted(backlog.topics)
-        )
-    targets = targets.where(is_possible)
-    if missing:
-        is_message = F.col("topic") != PROBE_KEY
-        targets = keep(targets, ~(is_message & destination.isin(*sorted(missing))), MISSING_TOPIC)
-    records = targets.withColumn("generation", F.lit(generation)).select(*record)
+        is_rerouted = F.col("topic").isin(*sorted(backlog.topics))
+        records = records.where(has_reached(backlog.ends, _source(has_rules)) | is_rerouted)
+    records = records.select("topic", "key", "value", "headers")
     return records.where(_is_outside(frozenset(quarantine))) if quarantine else records
 
 
@@ -89,8 +81,7 @@ def _is_outside(quarantine: frozenset[str]) -> Column:
 
 class _Address(NamedTuple):
     is_possible: Column
-    destination: Column
-    record: list[Column]
+    record: dict[str, Column]
 
 
 @built_once
@@ -130,5 +121,4 @@ def _address(topics: KafkaTopics, has_rules: bool, has_kafka_topics: bool) -> _A
     )
     # Keying by source partition keeps its records in one destination partition, in order (I4).
     key = key.when(is_share, shared).otherwise(F.expr(_source(has_rules)).cast("string"))
-    record = [destination.alias("topic"), key.alias("key"), F.col("value"), headers.alias("headers")]
-    return _Address(is_possible, destination, record)
+    return _Address(is_possible, {"topic": destination, "key": key, "headers": headers})

@@ -8,19 +8,23 @@ import sys
 import urllib.request
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 
 import psutil
 import pytest
 
+from admin.cluster.states import StateReader
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.wheel import SOURCE
+from contracts.integration_session import CONNECT_PROPERTY
 from contracts.partitioner import partition_of
 from edge.mqtt.properties import Properties
+from kafkaio.clients import new_admin
 from stores import open_store
 from tests.live.conftest import Connecting
 from tests.live.peers import Peer, eventually
 from tests.routing.hooks.test_failures import ALARM
-from tests.routing.hooks.test_hooks import rule
+from tests.routing.hooks.test_hooks import rule, sql
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600, func_only=True)]
 
@@ -36,7 +40,8 @@ PERSISTENT = {"clean_start": False, "properties": Properties(session_expiry_inte
 def clustered(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     """A broker whose router and sink run on a master and two workers."""
     hooks = tmp_path_factory.mktemp("hooks") / "hooks.toml"
-    hooks.write_text(rule(ALARM, name="alarms"))
+    redaction = "SELECT * FROM messages WHERE topic != 'json' OR parse_json(string(payload)) IS NOT NULL"
+    hooks.write_text(sql(redaction) + rule(ALARM, name="alarms"))
     options = StackOptions(
         tmp_path_factory.mktemp("clustered"),
         gateways=1,
@@ -49,14 +54,14 @@ def clustered(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
         yield stack
 
 
-async def test_a_rule_that_keeps_failing_stops_nothing_and_is_reported(clustered, connect):
-    def metric(name):
-        with urllib.request.urlopen(clustered.metrics["router"]) as response:  # noqa: S310
-            lines = response.read().decode().splitlines()
-        return next(
-            (float(line.split()[-1]) for line in lines if line.startswith(f"sluicemq_router_{name}")), 0
-        )
+def router_metric(clustered, name):
+    with urllib.request.urlopen(clustered.metrics["router"]) as response:  # noqa: S310
+        lines = response.read().decode().splitlines()
+    return next((float(line.split()[-1]) for line in lines if line.startswith(f"sluicemq_router_{name}")), 0)
 
+
+async def test_a_rule_that_keeps_failing_stops_nothing_and_is_reported(clustered, connect):
+    metric = partial(router_metric, clustered)
     client = await connect(clustered.mqtt[0])
     await client.subscribe("#", qos=1)
     rounds, rollovers = 0, metric('rollovers_total{outcome="done"}')
@@ -75,6 +80,32 @@ async def test_a_rule_that_keeps_failing_stops_nothing_and_is_reported(clustered
     for text in (" ".join(output.split()), (clustered.data / "logs" / "router.log").read_text()):
         assert (
             "rule alarms failed with MALFORMED_RECORD_IN_PARSING.WITHOUT_SUGGESTION on s/1 (partition" in text
+        )
+
+
+async def test_each_dropped_message_counts_once(clustered, connect, topic, client_id):
+    metric, [gateway] = partial(router_metric, clustered), clustered.mqtt
+    properties = Properties(session_expiry_interval=3600, user_properties=(CONNECT_PROPERTY,))
+    application = await connect(gateway, client_id=client_id, clean_start=False, properties=properties)
+    for filter in (topic, f"{topic}/#"):
+        await application.subscribe(filter, qos=1)
+    application.client.drop()
+    admin, name = new_admin(clustered.kafka), clustered.topics.application(client_id)
+    admin.delete_topics([name])[name].result()
+    publisher = await connect(gateway)
+    for name in [topic] * 7 + ["json"] * 3:
+        await publisher.publish(name, "text", 1)
+    expected = {"missing_topic": 7, "oversize": 0, "hook_failure": 3, "retention": 0}
+
+    def dropped():
+        return {reason: metric(f'dropped_records_total{{reason="{reason}"}}') for reason in expected}
+
+    await eventually(lambda: dropped() == expected, "the drops are counted", TIMEOUT)
+    with closing(StateReader(clustered.kafka, clustered.topics.states)) as states:
+        await eventually(
+            lambda: [state.dropped for state, _ in states.view.routers()] == [expected],
+            "and reported",
+            TIMEOUT,
         )
 
 

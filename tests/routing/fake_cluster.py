@@ -22,7 +22,7 @@ class FakeCluster:
         self.topics = {self.topic: HEALTHY, APP: HEALTHY}
         self.failing_surveys = 0
         self.routes, self.targets, self.removed = 1, {APP}, {}
-        self.position, self.claims = None, 0
+        self.position, self.claims, self.versions = None, 0, {0: 0}
         for name in (
             "planning.RouteLog",
             "planning.RouterLog",
@@ -38,7 +38,7 @@ class FakeCluster:
         if self.failing_surveys:
             self.failing_surveys -= 1
             raise RouteTableError("waiting for controller")
-        return Survey(frozenset(), frozenset(self.targets), self.routes)
+        return Survey(frozenset(), frozenset(self.targets), self.routes, self.versions)
 
     def starts(self):
         return {0: self.start}

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
 from contracts import hook_failure_record
-from contracts.hook_failure_record import HookFailure
+from contracts.hook_failure_record import INVALID_TOPIC, TOO_LARGE, HookFailure
 from contracts.routed_record import RULE_STRIDE, RULES, decode_route
 from routing.errors import HooksError
 from routing.hooks.analysis import lenient
@@ -68,8 +68,24 @@ def test_a_failing_transformation_drops_the_message_or_is_skipped(run, reports_t
     messages = ("a", b"secret"), ("$SYS/x", b"up"), ("b", b'{"to": "c", "public": 1, "secret": 2}')
     found, reports = run(text, *messages, reports_to=reports_to)
     assert delivered(found) == [("c", b"1"), ("1c", b"")]
-    expected = [HookFailure(f"transformations[{at}]", "a", 2, 0, NOT_JSON) for at in (1, 0)]
+    expected = [
+        HookFailure(f"transformations[{at}]", "a", 2, 0, NOT_JSON, is_dropped=at == 1) for at in (1, 0)
+    ]
     assert reports == (expected if reports_to else [])
+
+
+def test_output_that_cannot_be_routed_is_reported_but_a_filtered_message_is_not(run, monkeypatch):
+    monkeypatch.setattr("routing.hooks.transformations.LARGEST_RECORD_BYTES", 300_000)
+    text = sql(
+        "SELECT string(payload) AS topic, repeat('x', if(topic = 'large', 300000, 1)) AS payload"
+        " FROM messages WHERE topic != 'filtered'"
+    )
+    found, reports = run(text, ("a", b"#"), ("filtered", b"#"), ("large", b"b"), ("a", b"c"))
+    assert delivered(found) == [("c", b"x")]
+    assert reports == [
+        HookFailure("transformations[0]", "a", 2, 0, INVALID_TOPIC, is_dropped=True),
+        HookFailure("transformations[0]", "large", 2, 2, TOO_LARGE, is_dropped=True),
+    ]
 
 
 def parse_sensors(messages):
@@ -84,7 +100,7 @@ def test_a_failure_counts_only_where_the_value_is_needed(run, here, monkeypatch)
     text = f'[[transformations]]\nfunction = "{here}:parse_sensors"\n'
     found, reports = run(text, ("other", b"text"), ("s", b"offline"), ("s", b'{"celsius": 3}'))
     assert delivered(found) == [("other", b"text"), ("s", b"3")]
-    assert reports == [HookFailure("transformations[0]", "s", 2, 1, NOT_JSON)]
+    assert reports == [HookFailure("transformations[0]", "s", 2, 1, NOT_JSON, is_dropped=True)]
 
 
 def test_a_failure_in_a_join_condition_or_a_filter(run, spark, tmp_path):

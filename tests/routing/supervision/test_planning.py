@@ -21,7 +21,8 @@ class Router:
         self.new_process()
 
     def new_process(self):
-        self.planner = Planner("unused:9092", TOPICS, self.path, self.path, RouterMetrics())
+        self.metrics = RouterMetrics()
+        self.planner = Planner("unused:9092", TOPICS, self.path, self.path, self.metrics)
         self.plan = QueryPlan()
         return self.restart()
 
@@ -58,6 +59,14 @@ def test_a_restart_continues_after_the_last_commit_with_a_new_producer(cluster, 
     before = router.plan
     assert router.restart() == Generation(2, {0: 300}, topic_id="first")
     assert router.plan.producer_id != before.producer_id
+
+
+def test_the_position_has_the_table_versions_of_the_oldest_running_query(cluster, router):
+    cluster.versions = {0: 7}
+    router.roll_over(200)
+    assert cluster.position.table_versions == (0,)
+    router.commit(300)
+    assert Position.decode(cluster.position.encode()).table_versions == (7,)
 
 
 def test_offsets_that_retention_has_deleted_are_skipped(cluster, router, caplog):

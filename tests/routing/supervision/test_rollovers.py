@@ -82,7 +82,7 @@ def test_a_change_causes_one_rollover(router, cause):
 
 
 def test_hooks_with_lookups_are_reloaded_in_every_interval(router):
-    router.supervisor.hooks = SimpleNamespace(poll=lambda: False, needs_reloads=True)
+    router.supervisor.hooks = SimpleNamespace(poll=lambda: False, needs_reloads=True, failures=None)
     router.supervisor.run()
     assert router.supervisor.stats.rollovers == INTERVALS
 
