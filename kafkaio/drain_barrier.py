@@ -6,10 +6,13 @@ logs, and in every application topic (in a shared one, only in the partition tha
 all answers from all source partitions have arrived, everything before the markers is routed. The answers in downlinks
 also report the generation's table version, like those to any other probe.
 
-No topic may be omitted, because Kafka's producer preserves order only within a partition. An application's record can
-still be waiting for a leader or a retry after a later answer has reached a downlink. Stopping the generation then would
-lose it, since the successor starts at the markers. So each proof writes a few records to every application topic
-and waits for them.
+No topic in use may be omitted, because Kafka's producer preserves order only within a partition. An application's
+record can still be waiting for a leader or a retry after a later answer has reached a downlink. Stopping the generation
+then would lose it, since the successor starts at the markers. So each proof writes a few records to every application
+topic and waits for them.
+
+The topic of an ended session is omitted: its messages are void, and a marker that met its deletion would block the
+router. If the client returns during a proof, its topic is proven like one that was created meanwhile.
 
 A producer's first write to a topic blocks its task for milliseconds while it fetches metadata. So application topics
 are introduced a few at a time, first to one task and then to the others, and messages flow in between.
@@ -34,6 +37,7 @@ from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
 from kafkaio.batches import poll_batch
 from kafkaio.clients import new_consumer
 from kafkaio.driver_writer import Record, driver_writer
+from kafkaio.ended_applications import EndedApplications
 from kafkaio.offsets import Offsets
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import Headers
@@ -88,6 +92,7 @@ class DrainBarrier:
     def __post_init__(self) -> None:
         self._offsets = Offsets(self.bootstrap, committed=False, is_cancelled=lambda: self.cancelled())
         self._round_trip = round_trip(self.bootstrap)
+        self._ended = EndedApplications(self.bootstrap, self.topics)
         self._consumer: Consumer | None = None
         self._unanswered_since = math.inf
         self._partitions: Mapping[str, int] = {}
@@ -116,15 +121,15 @@ class DrainBarrier:
             None on a timeout or a Kafka error, or if there is no gateway.
         """
         try:
-            self._introduce(self._targets(), generation, seconds)
-            targets = self._targets()
+            self._introduce(self._targets_in_use(), generation, seconds)
+            targets = self._targets_in_use()
             if not any(map(self._is_node, targets)):
                 return None
             for removed in self.known_until.keys() - targets:
                 del self.known_until[removed]
             offsets = self._prove(targets, generation, seconds)
             # A topic created meanwhile may get records from before the markers. One created later cannot.
-            if late := self._targets() - targets:
+            if late := self._targets_in_use() - targets:
                 self._introduce(late, generation, seconds)
                 self._prove(late, generation, seconds)
         except (KafkaException, _MarkerTimeoutError):
@@ -134,7 +139,7 @@ class DrainBarrier:
     def are_queues_routed(self, seconds: float) -> bool:
         """Whether the messages so far reach all targets other than downlinks in time; False after a Kafka error."""
         try:
-            self._prove(set(itertools.filterfalse(self._is_node, self._targets())), None, seconds)
+            self._prove(set(itertools.filterfalse(self._is_node, self._targets_in_use())), None, seconds)
         except (KafkaException, _MarkerTimeoutError):
             return False
         return True
@@ -173,6 +178,10 @@ class DrainBarrier:
         """List the Kafka topics, and return those that the generation writes to."""
         self._partitions = self._offsets.topics()
         return {name for name in self._partitions if self.topics.is_target(name)} - set(self.skipped)
+
+    def _targets_in_use(self) -> set[str]:
+        ended = self._ended.read()  # before the listing, because a topic leaves that log after its deletion
+        return self._targets() - ended
 
     def _nodes(self) -> set[str]:
         return set(filter(self._is_node, self._targets()))

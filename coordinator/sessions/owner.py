@@ -23,6 +23,7 @@ from coordinator.sessions.losses import NodeFences
 from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.quotas import Quotas
+from coordinator.sessions.removal_gate import RemovalGate
 from coordinator.sessions.returns.scheduler import ReturnScheduler
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
@@ -69,6 +70,7 @@ class Owner(GroupRole[OwnedPartition]):
         self._topics, self._tombstones, self._returns = topics, tombstones, returns
         self._node_fences = NodeFences(kafka, topics)
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
+        self._removal_gate = RemovalGate(kafka, topics)
         self._has_presence = config.presence
         self._liveness, self._transactions, self._fences = liveness, transactions, fences
         self._quotas = Quotas(config.sessions_limit, config.applications_limit)
@@ -97,11 +99,13 @@ class Owner(GroupRole[OwnedPartition]):
         self._returns.close()
         self._fences.close()
         self._node_fences.close()
+        self._removal_gate.close()
         self.counts.close()
 
     @override
     def load(self, takeover: Takeover) -> OwnedPartition:
         ownership = Ownership(self._removal_delay_ms, self._quotas, has_presence=self._has_presence)
+        ownership.removals.is_gated = True
         return OwnedPartition(takeover, self._topics, ownership)
 
     @override
@@ -121,6 +125,7 @@ class Owner(GroupRole[OwnedPartition]):
     @override
     def process(self, batch: GroupBatch[OwnedPartition]) -> None:
         partitions = batch.states.values()
+        self._removal_gate.advance([owned.ownership.removals for owned in partitions])
         self._begin_losses(partitions)
         self._repair(batch)
         self.counts.update(

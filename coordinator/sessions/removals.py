@@ -1,6 +1,6 @@
 """Schedules the deletion of what the router writes for a session after its end. Pure.
 
-It is delayed because the router's table may still have the session's routes, and the client may return.
+It is delayed because the client may return, and the router's table may still have the session's routes.
 """
 
 from __future__ import annotations
@@ -24,13 +24,35 @@ class Removals:
         self._due: dict[str, int] = {}
         self._heap: list[tuple[int, str]] = []
         """A heap; outdated entries are skipped."""
+        self.is_gated = False
+        """Whether a new entry also needs `begin_wait` and then `release` to become due (removal_gate.py)."""
+        self._new: set[str] = set()
+        self._waiting: set[str] = set()
 
     def put(self, client_id: str, due_at_ms: int | None) -> None:
         """Restore a stored entry; None deletes it."""
         self._due.pop(client_id, None)
-        if due_at_ms is not None:
-            self._due[client_id] = due_at_ms
+        self._new.discard(client_id)
+        self._waiting.discard(client_id)
+        if due_at_ms is None:
+            return
+        self._due[client_id] = due_at_ms
+        if self.is_gated:
+            self._new.add(client_id)
+        else:
             heapq.heappush(self._heap, (due_at_ms, client_id))
+
+    def begin_wait(self) -> int:
+        """Let the next `release` apply to all entries so far. Returns how many wait for it."""
+        self._waiting |= self._new
+        self._new.clear()
+        return len(self._waiting)
+
+    def release(self) -> None:
+        """The router no longer writes to the topics of the entries that waited."""
+        for client_id in self._waiting:
+            heapq.heappush(self._heap, (self._due[client_id], client_id))
+        self._waiting.clear()
 
     def queue(self, client_id: str, now_ms: int) -> StoreRemoval:
         """Schedule a deletion."""

@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import TopicPartition
 
 from bench.relay import KafkaRelay
+from contracts import removal_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import TOPIC
 from kafkaio import drain_barrier
@@ -69,6 +70,29 @@ def test_the_wait_for_an_answer_grows_with_the_round_trip(mock_kafka, relay, top
         closing(DrainBarrier(relay.bootstrap, topics, lambda: False)) as barrier,
     ):
         assert barrier.passed(GENERATION, 0.0) == dict.fromkeys(range(4), 0)
+
+
+@pytest.mark.usefixtures("relay")
+def test_an_ended_applications_topic_needs_no_proof_unless_the_client_returns(mock_kafka, topics):
+    producer = new_producer(mock_kafka, {"allow.auto.create.topics": True})
+    producer.list_topics(topics.application("app"), timeout=60)
+
+    def schedule(value):
+        producer.produce(topics.removed_applications, value, b"app", 1)
+        assert producer.flush(60) == 0
+
+    schedule(removal_record.encode(0))
+    with closing(DrainBarrier(mock_kafka, topics, lambda: False)) as barrier:
+        barrier._answered = answered = Mock(return_value={})
+
+        def proven():
+            answered.reset_mock()
+            assert barrier.passed(GENERATION, 60.0) == {}
+            return set().union(*(call.args[0] for call in answered.call_args_list))
+
+        assert proven() == {topics.downlink("n1")}
+        answered.side_effect = lambda *_: schedule(None) or {}
+        assert proven() == {topics.downlink("n1"), topics.application("app")}
 
 
 def test_a_timeout_makes_no_new_client(mock_kafka, relay, topics, monkeypatch):

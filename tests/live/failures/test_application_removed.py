@@ -39,8 +39,7 @@ async def test_removing_an_application_does_not_affect_other_subscribers(
     async with device(gw1, client_id, clean_start=True, version=5, session_expiry_interval=0):
         pass
     name, admin = KafkaTopics().application(client_id), AdminClient({"bootstrap.servers": stack.kafka})
-    await eventually(lambda: name not in admin.list_topics(timeout=10).topics, f"{name} is removed")
-    # The router's table may still name the topic; the router must detect that it is missing and continue.
+    await eventually(lambda: name not in admin.list_topics(timeout=10).topics, f"{name} is removed", 180.0)
     await publish_all(publisher, topic, numbered("without", 20))
     wanted = numbered("with", 5) + numbered("without", 20)
     assert await other.payloads(len(wanted), 180.0) == wanted

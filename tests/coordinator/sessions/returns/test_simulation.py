@@ -296,7 +296,11 @@ class Members(World):
         writer._plain = SimpleNamespace(write=self._write_subscriptions)
         liveness = SimpleNamespace(take_lost=list, absent=(), watch=len, look_soon=list)
         fences = SimpleNamespace(update=lambda *_: None)
-        return owner.Owner(self.context, liveness, writer, fences, RecentTombstones(), returns)
+        made = owner.Owner(self.context, liveness, writer, fences, RecentTombstones(), returns)
+        made._removal_gate = SimpleNamespace(
+            advance=lambda some: [(one.begin_wait(), one.release()) for one in some]
+        )
+        return made
 
 
 @pytest.fixture(autouse=True)

@@ -1,0 +1,106 @@
+"""Holds back the deletion of an ended application's topic until the router no longer writes to it.
+
+One write to a deleted topic would pause all deliveries. After a session's end, the router writes there for three
+reasons. The gate notes the end offsets of two logs, and waits for a position in `tbmq.sys.router` that rules out each:
+
+* a route in its table: the position's table versions include the session's tombstones;
+* a message with an in-band route, which a restart would route again: the position is beyond it;
+* a marker: proofs omit the topics in `tbmq.sys.app.removed`, and a position beyond those offsets ends all earlier ones.
+
+The gate compares offsets only and asks nothing of the router, so it depends on no clock and causes no rollover.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from contracts import typed_json
+from contracts.kafka_topics import KafkaTopics
+from contracts.router_record import POSITIONS, PositionRecord
+from coordinator.sessions.removals import Removals
+from kafkaio import Kafka, KafkaError, KafkaException
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from sluicemq.formats.errors import RecordError
+
+log = logging.getLogger(__name__)
+
+POLL_SECONDS = 2.0
+_UNREADABLE = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.TOPIC_AUTHORIZATION_FAILED)
+
+
+@dataclass(frozen=True)
+class _Ends:
+    subscriptions: Mapping[int, int]
+    publishes: Mapping[int, int]
+
+    def are_before(self, position: PositionRecord) -> bool:
+        offsets, versions = position.offsets or {}, position.table_versions
+        is_routed = all(offsets.get(str(number), 0) > end for number, end in self.publishes.items())
+        return is_routed and (
+            versions is None
+            or all(at >= self.subscriptions.get(number, 0) for number, at in enumerate(versions))
+        )
+
+
+class RemovalGate:
+    """For the owner's thread, which it never blocks. One wait serves all sessions that ended before it began."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka, self._topics = kafka, topics
+        self._stopping, self._passed = threading.Event(), threading.Event()
+        self._thread: threading.Thread | None = None
+
+    def advance(self, schedules: Collection[Removals]) -> None:
+        """Release what the router has passed, and begin the next wait. All their entries must be committed."""
+        if self._passed.is_set():
+            self._passed.clear()
+            self._thread = None
+            for removals in schedules:
+                removals.release()
+        if self._thread is None and sum(removals.begin_wait() for removals in schedules):
+            self._thread = threading.Thread(target=self._wait, name="removal-gate", daemon=True)
+            self._thread.start()
+
+    def close(self) -> None:
+        """End the wait. The next owner begins its own."""
+        self._stopping.set()
+        if self._thread is not None:
+            self._thread.join()
+
+    def _wait(self) -> None:
+        topics, ends = self._topics, None
+        while not self._stopping.is_set():
+            try:
+                if (position := self._position()) is None:
+                    break  # no router has run
+                ends = ends or _Ends(self._ends(topics.subscriptions), self._ends(topics.publishes))
+                if ends.are_before(position):
+                    break
+            except KafkaException as error:
+                if error.args[0].code() in _UNREADABLE:
+                    log.warning(
+                        "Cannot read %s, so deleting an APPLICATION's topic can pause deliveries: %s",
+                        topics.router,
+                        error.args[0].str(),
+                    )
+                    break
+            except RecordError:
+                pass  # routers report that, and do not start
+            self._stopping.wait(POLL_SECONDS)
+        if not self._stopping.is_set():
+            self._passed.set()
+
+    def _ends(self, topic: str) -> dict[int, int]:
+        return Offsets(self._kafka, committed=False, is_cancelled=self._stopping.is_set).ends(topic)
+
+    def _position(self) -> PositionRecord | None:
+        end = self._ends(self._topics.router).get(POSITIONS, 0)
+        reader = RangeReader(self._kafka, is_cancelled=self._stopping.is_set)
+        record = reader.first(self._topics.router, POSITIONS, max(end - 1, 0), end)
+        if record is None or (value := record.value()) is None:
+            return None
+        return typed_json.load(PositionRecord, value, "the position")
