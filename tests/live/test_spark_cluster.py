@@ -40,7 +40,8 @@ PERSISTENT = {"clean_start": False, "properties": Properties(session_expiry_inte
 def clustered(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     """A broker whose router and sink run on a master and two workers."""
     hooks = tmp_path_factory.mktemp("hooks") / "hooks.toml"
-    redaction = "SELECT * FROM messages WHERE topic != 'json' OR parse_json(string(payload)) IS NOT NULL"
+    parsed = "binary(to_json(parse_json(string(payload))))"
+    redaction = f"SELECT if(topic = 'json', {parsed}, payload) AS payload FROM messages"  # noqa: S608
     hooks.write_text(sql(redaction) + rule(ALARM, name="alarms"))
     options = StackOptions(
         tmp_path_factory.mktemp("clustered"),

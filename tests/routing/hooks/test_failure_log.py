@@ -1,9 +1,13 @@
 """What the driver makes of the reports of failing hooks."""
 
+import msgspec
 from prometheus_client import CollectorRegistry
 
+from contracts.drop_record import HOOK_FAILURE, Drop
 from contracts.hook_failure_record import HookFailure
-from routing.hooks.failure_log import WARNING_SECONDS, FailureTally
+from contracts.kafka_topics import KafkaTopics
+from kafkaio.clients import new_producer
+from routing.hooks.failure_log import WARNING_SECONDS, FailureLog, FailureTally
 
 
 def failure(offset, partition=0, topic="s/1"):
@@ -18,6 +22,20 @@ def test_a_message_that_is_routed_again_counts_once():
     assert registry.get_sample_value("sluicemq_router_hook_failures_total", {"hook": "rule alarms"}) == 3
     labels = {"hook": "rule alarms", "topic": "s/2", "partition": "1"}
     assert registry.get_sample_value("sluicemq_router_hook_last_failure_offset", labels) == 2
+
+
+def test_only_a_failure_that_loses_the_message_is_a_drop(mock_kafka, unique, monkeypatch):
+    monkeypatch.setattr("routing.report_log.denied_topics", lambda *_, **__: [])
+    topics, drops = KafkaTopics(unique("hooks")), []
+    producer = new_producer(mock_kafka, {"allow.auto.create.topics": True})
+    producer.list_topics(topics.of_hook_failures().name, timeout=60)
+    log = FailureLog(mock_kafka, topics)
+    name = log.reports.prepare()
+    with log.following(lambda: True, drops.append):
+        for one in (failure(4), HookFailure("transformations[0]", "a", 1, 5, "BAD_JSON", is_dropped=True)):
+            producer.produce(name, msgspec.json.encode(one), partition=0)
+        assert producer.flush(60) == 0
+    assert drops == [Drop(HOOK_FAILURE, 1, 5)]
 
 
 def test_status_names_the_last_failure_for_a_while_and_as_text():

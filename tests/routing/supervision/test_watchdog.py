@@ -162,3 +162,8 @@ def test_only_a_starting_router_has_minutes_before_it_is_shown_as_failing(router
     router.run(1)
     router.watchdog.routing = replace(router.watchdog.routing, since=time.time() - seconds)
     assert router.failing() == ([], ["routing"], reported)
+
+
+def test_the_state_record_warns_while_drops_cannot_be_reported(router):
+    router.supervisor.drop_log = MagicMock(error="cannot report to tbmq.sys.router.drops")
+    assert router.failing() == ([], [], ["drops"])
