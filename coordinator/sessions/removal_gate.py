@@ -61,7 +61,10 @@ class RemovalGate:
             self._thread = None
             for removals in schedules:
                 removals.release()
-        if self._thread is None and sum(removals.begin_wait() for removals in schedules):
+        if self._thread is not None:
+            return
+        waiting = [removals.begin_wait() for removals in schedules]
+        if any(waiting):
             self._thread = threading.Thread(target=self._wait, name="removal-gate", daemon=True)
             self._thread.start()
 
