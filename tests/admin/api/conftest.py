@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -38,8 +39,9 @@ def services(identity_url: str, cluster: FakeCluster) -> Iterator[Services]:
 
 
 @pytest.fixture
-def fakes(services: Services, tmp_path: Path) -> Iterator[FakeParts]:
+def fakes(services: Services, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeParts]:
     """A fake cluster attached to the API."""
+    monkeypatch.setattr("admin.share_entities.paused_if_allowed", lambda *_: nullcontext())
     fakes = FakeParts(SinkUrls(statistics=f"sqlite:///{tmp_path}/statistics.db"))
     services.cluster = fakes.cluster
     yield fakes

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 from typing import Any, cast
 
 from admin.cluster.cluster import ClusterSettings, ObservedCluster
@@ -146,6 +147,7 @@ class FakeAdministration:
 
     def __init__(self, there: dict[str, KafkaTopic]) -> None:
         self._there = there
+        self.admin = SimpleNamespace(connection="fake:1")
 
     def existing(self, names: Iterable[str] | None = None, prefix: str = "") -> list[KafkaTopic]:
         wanted = set(self._there if names is None else names)
