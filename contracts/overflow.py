@@ -1,4 +1,4 @@
-"""What a store remembers of the messages that its limit has trimmed from one queue (docs/persistence.md#limits).
+"""What a store remembers of the messages that its limit has trimmed from one queue (docs/persistence.md#overflows).
 
 A trimmed message is still in `tbmq.msg.persisted`, from where a connected client gets it. The sink does not know who is
 connected, so the message counts as dropped only after a forwarder's `dropped` event. A share member's shared messages
@@ -9,20 +9,44 @@ are never dropped: whoever reads its queue restores them from the log.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 
 class OverflowMark(NamedTuple):
-    """An overflow as a forwarder has seen it; the value of a `dropped` event."""
+    """An overflow as a forwarder has seen it."""
 
     last: int
     total: int
 
 
+NO_MARK = OverflowMark(-1, 0)
+
+
+class Settlement(NamedTuple):
+    """What a client's `dropped` events in one batch say."""
+
+    dropped: OverflowMark = NO_MARK
+    """Nobody will deliver the unacknowledged messages up to here."""
+    loaded: OverflowMark = NO_MARK
+    """A connection has begun without those up to here, so no later one needs to know of them."""
+    released: int = 0
+    """So many of them got a PUBREC mark only to end an exchange that the client may have open."""
+
+    def including(self, value: Sequence[int]) -> Settlement:
+        """Add an event. Its value is a mark, followed by `released` if it is also `loaded`."""
+        mark, released = OverflowMark(*value[:2]), value[2:]
+        loaded = max(self.loaded, mark) if released else self.loaded
+        return Settlement(max(self.dropped, mark), loaded, self.released + sum(released))
+
+
+NO_SETTLEMENT = Settlement()
+
+
 @dataclass(frozen=True, slots=True)
 class Overflow:
-    """Its size is constant, however far a client falls behind."""
+    """It lasts until the client's next connection, and its size is constant however far the client falls behind."""
 
     first: int
     last: int
@@ -32,7 +56,7 @@ class Overflow:
     unsettled: int
     """How many of them are neither acknowledged nor dropped. A repeated acknowledgement makes it too low."""
     shared_from: int | None = None
-    """The offset of the first shared message among them, in a member's queue."""
+    """The offset of the first shared message among them, while a member may still get any."""
 
     @property
     def mark(self) -> OverflowMark:
@@ -40,22 +64,33 @@ class Overflow:
         return OverflowMark(self.last, self.total)
 
     @property
+    def offsets(self) -> range:
+        """Where the log has the trimmed messages."""
+        return range(self.first, self.last + 1)
+
+    @property
     def shared(self) -> range:
-        """The offsets at which the log can have shared messages that the store lacks."""
+        """The same for the shared ones."""
         return range(0) if self.shared_from is None else range(self.shared_from, self.last + 1)
 
-    def settled(self, finished: int, dropped: OverflowMark | None) -> tuple[Overflow | None, int]:
-        """Apply a batch's events. Applying a mark again changes nothing.
-
-        Args:
-            finished: How many of the trimmed messages the client has acknowledged.
-            dropped: Nobody will deliver the rest of those up to this mark.
+    def settled(self, finished: int, settlement: Settlement) -> tuple[Overflow | None, int]:
+        """Apply a batch's events, which have acknowledged `finished` of the trimmed messages.
 
         Returns:
-            What remains, if anything, and how many messages are dropped now.
+            What remains, if anything, and how many messages are dropped now. A repeated mark drops none.
         """
-        remaining = unsettled = max(self.unsettled - finished, 0)
-        if dropped is not None and dropped.last >= self.first and dropped.total <= self.total:
+        dropped, loaded, released = settlement
+        remaining = unsettled = max(self.unsettled - max(finished - released, 0), 0)
+        if self._has(dropped):
             remaining = min(unsettled, self.total - dropped.total)
-        is_over = dropped == self.mark or not (remaining or self.shared)
-        return None if is_over else replace(self, unsettled=remaining), unsettled - remaining
+        rest = replace(
+            self,
+            first=min(loaded.last + 1, self.last) if self._has(loaded) else self.first,
+            unsettled=remaining,
+            shared_from=None if dropped == self.mark else self.shared_from,
+        )
+        return None if loaded == self.mark else rest, unsettled - remaining
+
+    def _has(self, mark: OverflowMark) -> bool:
+        """False for the mark of an earlier overflow."""
+        return mark.last >= self.first and mark.total <= self.total

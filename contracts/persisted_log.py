@@ -12,13 +12,13 @@ from __future__ import annotations
 import json
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 from typing import Generic, TypeVar
 
 from contracts import json_text
-from contracts.overflow import OverflowMark
+from contracts.overflow import NO_SETTLEMENT, Settlement
 from contracts.persisted_record import Event, EventKind, Message
 from contracts.retained_record import is_copy
 from sluicemq.formats.errors import RecordError
@@ -189,8 +189,21 @@ class PendingBacklog(Generic[T]):
         self.received_offsets = {offset for offset in self.received_offsets if offset >= below}
 
 
-def unfinished_shares(records: Iterable[Message | Event], offsets: range) -> Sequence[int]:
-    """The ascending offsets within a range at which one client's records have a shared message that needs a PUBLISH.
+def has_offset(offsets: Sequence[int], offset: int) -> bool:
+    """Whether an offset is among ascending ones."""
+    index = bisect_left(offsets, offset)
+    return index < len(offsets) and offsets[index] == offset
+
+
+def is_shared(message: Message) -> bool:
+    """Whether a share group has given it to its member."""
+    return bool(_group_of(message.filter))
+
+
+def unfinished_in(
+    records: Iterable[Message | Event], offsets: range, is_wanted: Callable[[Message], bool]
+) -> Sequence[int]:
+    """The ascending offsets within a range at which one client's records have a wanted message that needs a PUBLISH.
 
     It takes nine bytes for each message in the range, and stops reading once none is left.
     """
@@ -198,7 +211,7 @@ def unfinished_shares(records: Iterable[Message | Event], offsets: range) -> Seq
     for record in records:
         if isinstance(record, Message):
             identity = record.source_partition, record.source_offset, record.client_id, record.filter
-            if record.offset in offsets and _group_of(record.filter) and not repeats.is_repeat(*identity):
+            if record.offset in offsets and is_wanted(record) and not repeats.is_repeat(*identity):
                 found.append(record.offset)
                 is_open.append(True)
                 left += 1
@@ -226,8 +239,7 @@ class ClientChanges:
     """Offsets that get a PUBREC marker, which replaces any stored message."""
     added: dict[int, Message] = field(default_factory=dict)
     """New messages by offset, ascending."""
-    dropped: OverflowMark | None = None
-    """From the latest `dropped` event."""
+    settlement: Settlement = NO_SETTLEMENT
     counts_cleared: bool = False
     """Whether the stored messages that `cleared` deletes are a session's loss."""
     discarded: set[int] = field(default_factory=set)
@@ -236,7 +248,11 @@ class ClientChanges:
     @property
     def has_events(self) -> bool:
         """Whether it does more than add messages."""
-        return self.cleared is not None or bool(self.deleted or self.received or self.dropped)
+        return (
+            self.cleared is not None
+            or bool(self.deleted or self.received)
+            or self.settlement != NO_SETTLEMENT
+        )
 
     def __bool__(self) -> bool:
         return self.has_events or bool(self.added)
@@ -292,8 +308,8 @@ class PartitionFold:
         elif record.kind is EventKind.CLEARED:
             self._clear(self._of(record.client_id), record)
         elif record.kind is EventKind.DROPPED:
-            changes, mark = self._of(record.client_id), OverflowMark(*record.offsets)
-            changes.dropped = max(mark, changes.dropped or mark)
+            changes = self._of(record.client_id)
+            changes.settlement = changes.settlement.including(record.offsets)
         else:
             self._finish(self._of(record.client_id), record)
 

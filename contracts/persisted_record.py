@@ -16,7 +16,6 @@ from typing import Annotated
 
 import msgspec
 
-from contracts.overflow import OverflowMark
 from contracts.routed_record import decode_route
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -40,7 +39,7 @@ class EventKind(StrEnum):
     CLEARED = "cleared"
     """A clean start or the end of the session: discards the client's messages before this event."""
     DROPPED = "dropped"
-    """Nobody will deliver what the store's limit has trimmed. In place of offsets, it has an `OverflowMark`."""
+    """Nobody will deliver what the store's limit has trimmed. In place of offsets, it has a `Settlement`."""
 
 
 class Message(msgspec.Struct, frozen=True):
@@ -149,6 +148,6 @@ def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes 
         offsets = _OFFSETS.decode(value or b"")
     except (msgspec.DecodeError, ValueError):
         raise RecordError(f"the value of an {EVENT} {known} is not a JSON array of offsets") from None
-    if known is EventKind.DROPPED and len(offsets) != len(OverflowMark._fields):
-        raise RecordError(f"the value of an {EVENT} {known} is not an offset and a count")
+    if known is EventKind.DROPPED and len(offsets) not in (2, 3):
+        raise RecordError(f"the value of an {EVENT} {known} is not an offset and one or two counts")
     return Event(offset, client_id, known, offsets)

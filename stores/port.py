@@ -84,7 +84,7 @@ class ClientBacklog:
     may cover only this client.
     """
     overflow: Overflow | None = None
-    """What the limit has trimmed, unless all of that is settled."""
+    """What the limit has trimmed since a connection last loaded the queue."""
 
     @property
     def trimmed(self) -> range:
@@ -177,7 +177,7 @@ class Store(Protocol):
         ...
 
     def overflows(self, partition: int) -> dict[str, Overflow]:
-        """Every `ClientBacklog.overflow` of a partition, by client id."""
+        """By client id, the overflows that have unsettled or shared messages."""
         ...
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:

@@ -195,7 +195,7 @@ class RedisStore(Store):
 
     @override
     def overflows(self, partition: int) -> dict[str, Overflow]:
-        [names] = self._read(("ZRANGE", self._key(partition, "overflowing"), "0", "-1"))
+        [names] = self._read(("ZRANGE", self._key(partition, "overflowing"), "1", "1", "BYSCORE"))
         found: dict[str, Overflow | None] = {}
         for chunk in _chunks(iter(names)):
             clients = [name.decode() for name in chunk]
@@ -345,7 +345,8 @@ def _deletions(changes: ClientChanges) -> list[Any]:
 
 
 def _arguments(client_id: str, changes: ClientChanges) -> list[Any]:
-    arguments = [client_id, stored_headers.shared_marker(client_id) or _NONE, *(changes.dropped or (-1, 0))]
+    arguments: list[Any] = [client_id, stored_headers.shared_marker(client_id) or _NONE]
+    arguments += *changes.settlement.dropped, *changes.settlement.loaded, changes.settlement.released
     arguments += int(changes.counts_cleared), *_deletions(changes)
     arguments += len(changes.received), *changes.received, len(changes.added)
     for offset, message in changes.added.items():

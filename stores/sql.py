@@ -171,7 +171,8 @@ class SqlStore(Store):
     @override
     def overflows(self, partition: int) -> dict[str, Overflow]:
         with self._translating_errors(), self._reader.begin() as connection:
-            rows = connection.execute(select(OVERFLOWS).filter_by(kafka_partition=partition))
+            is_open = (OVERFLOWS.c.unsettled > 0) | OVERFLOWS.c.shared_from.is_not(None)
+            rows = connection.execute(select(OVERFLOWS).filter_by(kafka_partition=partition).where(is_open))
             return {row.long_client_id or row.client_id: overflow_of(row) for row in rows}
 
     @override

@@ -6,7 +6,7 @@ statement can make PostgreSQL scan the whole table (measured: 49 s for one batch
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from sqlalchemy import (
@@ -30,10 +30,12 @@ from sqlalchemy.dialects import postgresql, sqlite
 
 from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges
-from stores.client_keys import client_key, long_client_id
+from stores.client_keys import long_client_id
 from stores.expiry import SOON_MS
 from stores.stored_headers import shared_marker
 from stores.tables import MESSAGES, OVERFLOWS, RECEIVED
+
+_PER_READ = 500  # clients; SQLite limits the parameters of a statement
 
 
 def overflow_of(row: Row[Any]) -> Overflow:
@@ -49,33 +51,29 @@ class QueueLimit:
 
     def settle(self, clients: Mapping[str, ClientChanges]) -> int:
         """Apply the events to the overflows. Returns how many messages are dropped."""
-        with_events = {client_key(name): name for name, one in clients.items() if one.has_events}
-        if not with_events:
-            return 0
         dropped, over, changed = 0, [], []
-        for row in self._connection.execute(
-            select(OVERFLOWS).filter_by(kafka_partition=self._partition)
-        ).all():
-            if (client_id := with_events.get(row.client_id)) is None:
-                continue
-            overflow, changes = overflow_of(row), clients[client_id]
+        for client_id, overflow in self._overflows([name for name, one in clients.items() if one.has_events]):
+            changes = clients[client_id]
             finished = self._count_trimmed(client_id, overflow, changes.deleted | changes.received)
             if changes.cleared is None:
-                rest, count = overflow.settled(finished, changes.dropped)
+                rest, count = overflow.settled(finished, changes.settlement)
             else:  # the session's owner returns shared messages to their groups
-                rest, count = None, 0 if overflow.shared else overflow.settled(finished, overflow.mark)[1]
+                ended = overflow.settled(finished, changes.settlement._replace(dropped=overflow.mark))
+                rest, count = None, 0 if overflow.shared else ended[1]
             dropped += count
             if rest is None:
                 over.append({"client": client_id})
             elif rest != overflow:
-                changed.append({"client": client_id, "rest": rest.unsettled})
+                fields = {
+                    "first_offset": rest.first,
+                    "unsettled": rest.unsettled,
+                    "shared_from": rest.shared_from,
+                }
+                changed.append({"client": client_id, **fields})
         if over:
             self._connection.execute(delete(OVERFLOWS).where(self._of_client(OVERFLOWS)), over)
         if changed:
-            statement = (
-                update(OVERFLOWS).where(self._of_client(OVERFLOWS)).values(unsettled=bindparam("rest"))
-            )
-            self._connection.execute(statement, changed)
+            self._connection.execute(update(OVERFLOWS).where(self._of_client(OVERFLOWS)), changed)
         return dropped
 
     def trim(self, grown: Iterable[str], now_ms: int) -> int:
@@ -93,9 +91,18 @@ class QueueLimit:
         self._move_to_overflow(self._is_old_excess(), clients)
         return expired
 
+    def _overflows(self, clients: Sequence[str]) -> Iterator[tuple[str, Overflow]]:
+        of_partition = select(OVERFLOWS).filter_by(kafka_partition=self._partition)
+        if not clients or not self._connection.scalar(select(of_partition.exists())):
+            return
+        for start in range(0, len(clients), _PER_READ):
+            some = of_partition.where(OVERFLOWS.c.client_id.in_(clients[start : start + _PER_READ]))
+            rows = self._connection.execute(some).all()
+            yield from ((row.long_client_id or row.client_id, overflow_of(row)) for row in rows)
+
     def _count_trimmed(self, client_id: str, overflow: Overflow, offsets: set[int]) -> int:
         """How many of the offsets lie within the overflow, and are neither messages nor PUBREC marks."""
-        within = {at for at in offsets if overflow.first <= at <= overflow.last}
+        within = {at for at in offsets if at in overflow.offsets}
         if not within:
             return 0
         stored = (

@@ -14,8 +14,8 @@
 --       the `unfinished_clients` that KEYS include ('' for none), all clients in KEYS (JSON),
 --       now (ms), TTL of keys (ms), limit of messages, the time before which an expiry is soon (ms),
 --       whether any message is added (1 or 0);
---       then for each client: its id, what marks a shared message's headers ('-' for nothing), the last offset (-1 for
---       none) and the total of a `dropped` event, whether to count what is cleared (1 or 0), cleared ('-' for none),
+--       then for each client: its id, what marks a shared message's headers ('-' for nothing), the five numbers of
+--       its `Settlement`, whether to count what is cleared (1 or 0), cleared ('-' for none),
 --       and three counted lists: deleted, received, added, where
 --       an added message takes four values: offset, expiry (ms, '-' for none), headers, value;
 --       then (client id, line) for each line of seen.
@@ -113,7 +113,7 @@ local function store_overflow(queue)
     call('ZREM', overflowing, queue.id)
     return
   end
-  call('ZADD', overflowing, 0, queue.id)
+  call('ZADD', overflowing, (overflow.unsettled > 0 or overflow.shared_from) and 1 or 0, queue.id)
   call('HSET', queue.overflow_key, 'first', overflow.first, 'last', overflow.last, 'total', overflow.total,
     'unsettled', overflow.unsettled, 'shared_from', overflow.shared_from or '')
 end
@@ -126,16 +126,20 @@ local function finish_trimmed(queue, offset)
   end
 end
 
-local function settle(queue, last, total)
+local function settle(queue)
   local overflow = queue.overflow
-  local unsettled = math.max(overflow.unsettled - queue.finished, 0)
-  overflow.unsettled, queue.finished = unsettled, 0
-  if last >= overflow.first and total <= overflow.total then
-    overflow.unsettled = math.min(unsettled, overflow.total - total)
-  end
+  local function has(mark) return mark.last >= overflow.first and mark.total <= overflow.total end
+  local function is_current(mark) return mark.last == overflow.last and mark.total == overflow.total end
+  local unsettled = math.max(overflow.unsettled - math.max(queue.finished - queue.released, 0), 0)
+  overflow.unsettled = has(queue.dropped) and math.min(unsettled, overflow.total - queue.dropped.total) or unsettled
   dropped = dropped + unsettled - overflow.unsettled
-  if (last == overflow.last and total == overflow.total) or (overflow.unsettled == 0 and not overflow.shared_from) then
+  if is_current(queue.dropped) then
+    overflow.shared_from = nil
+  end
+  if is_current(queue.loaded) then
     queue.overflow = nil
+  elseif has(queue.loaded) then
+    overflow.first = math.min(queue.loaded.last + 1, overflow.last)
   end
   store_overflow(queue)
 end
@@ -191,13 +195,21 @@ local function clear_overflow(queue)
   if queue.overflow.shared_from then
     queue.overflow.unsettled = 0
   end
-  settle(queue, queue.overflow.last, queue.overflow.total)
+  queue.dropped, queue.loaded = queue.overflow, queue.overflow
+  settle(queue)
+  queue.dropped, queue.finished = {last = -1}, 0 -- nothing is left to settle
+end
+
+local function take_mark()
+  local last = tonumber(take())
+  return {last = last, total = tonumber(take())}
 end
 
 for key = 5, #KEYS, 4 do
   local messages, received, expiries = KEYS[key], KEYS[key + 1], KEYS[key + 2]
   local queue = {overflow_key = KEYS[key + 3], finished = 0}
-  queue.id, queue.shared_marker, queue.last, queue.total = take(), take(), tonumber(take()), tonumber(take())
+  queue.id, queue.shared_marker = take(), take()
+  queue.dropped, queue.loaded, queue.released = take_mark(), take_mark(), tonumber(take())
   local counts_cleared, cleared, kept = take() == '1', take(), {}
   load_overflow(queue)
   local expires = call('EXISTS', expiries) == 1
@@ -254,12 +266,12 @@ for key = 5, #KEYS, 4 do
   elseif call('XLEN', messages) == 0 then
     call('DEL', messages, expiries) -- an emptied stream stays a key, and there may be a million clients
   end
-  if queue.overflow and (queue.finished > 0 or queue.last >= 0) then
+  if queue.overflow and (queue.finished > 0 or queue.dropped.last >= 0) then
     table.insert(to_settle, queue)
   end
 end
 for _, queue in ipairs(to_settle) do
-  settle(queue, queue.last, queue.total)
+  settle(queue)
 end
 if dropped > 0 then
   call('HINCRBY', position, 'dropped', dropped)

@@ -16,10 +16,9 @@ from admin.backup.logs import Logs
 from admin.errors import AdminError
 from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PartitionFold, Position, unfinished_shares
+from contracts.persisted_log import PartitionFold, Position, has_offset, is_shared, unfinished_in
 from contracts.persisted_record import Event, EventKind, Message
 from contracts.shared_record import is_group
-from coordinator.forwarding.backlogs import has_offset
 from coordinator.sessions.releases import stranded
 from stores.port import ClientBacklog, Store
 
@@ -89,8 +88,8 @@ class PersistedQueues:
             own = (one for one in found if one.client_id == key)
             return (one for one in own if isinstance(one, Message) or one.kind is not EventKind.CLEARED)
 
-        wanted = unfinished_shares(
-            records(max(position.next_offset if position else 0, offsets.stop)), offsets
+        wanted = unfinished_in(
+            records(max(position.next_offset if position else 0, offsets.stop)), offsets, is_shared
         )
         messages = (one for one in records(offsets.stop) if isinstance(one, Message))
         yield from (one for one in messages if has_offset(wanted, one.offset))

@@ -21,6 +21,8 @@ _LABELS = {
     "router": {
         "missing_topic": "Routed messages dropped: Kafka topic missing",
         "oversize": "Routed messages dropped: too large for Kafka",
+        "hook_failure": "Routed messages dropped: hook failed",
+        "retention": "Records deleted by retention before routing",
     },
     "integration": {"dropped": "Integration messages dropped"},
 }

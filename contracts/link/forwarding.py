@@ -52,6 +52,10 @@ class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     max_messages: _Count
     max_bytes: _Count
     """How much the forwarder may queue. It leaves the rest in the log."""
+    sent: tuple[_Count, ...] = ()
+    """The offsets that earlier connections may have sent at QoS 2, without getting a PUBREC."""
+    most_unknown: _Count = 0
+    """After the loss of a node, that may be any of so many oldest QoS 2 messages."""
 
 
 class Credit(msgspec.Struct, frozen=True, array_like=True, tag=True):

@@ -11,9 +11,8 @@ from msgspec.msgpack import encode
 
 from contracts.client_offsets import advance_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
-from contracts.persisted_log import PendingBacklog
+from contracts.persisted_log import PendingBacklog, has_offset
 from contracts.persisted_record import Event, EventKind, Message
-from coordinator.forwarding.backlogs import has_offset
 
 _ENCODING_BYTES = 120  # per message: field names and the fields besides value and headers
 _OFFSET_BYTES = 10
@@ -31,6 +30,7 @@ class Attachment:
         """Whether it waits for a read; initially, for that of its backlog."""
         self.next_offset = resume.next_offset if resume else 0
         """Where the next read of the log starts. Earlier messages are ignored."""
+        self.sent, self.most_unknown = attach.sent, min(attach.most_unknown, _MAX_MESSAGES)
         self.max_messages = min(attach.max_messages, _MAX_MESSAGES)
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
         self._id = attach.attachment

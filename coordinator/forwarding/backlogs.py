@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import logging
 import threading
-from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PendingBacklog, unfinished_shares
+from contracts.persisted_log import PendingBacklog, has_offset, is_shared, unfinished_in
 from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
 from sluicemq.formats.errors import RecordError
@@ -36,12 +35,6 @@ def fold_backlog(
         else:
             backlog.apply(record)
     return backlog
-
-
-def has_offset(offsets: Sequence[int], offset: int) -> bool:
-    """Whether an offset is among ascending ones."""
-    index = bisect_left(offsets, offset)
-    return index < len(offsets) and offsets[index] == offset
 
 
 class Queue(NamedTuple):
@@ -81,7 +74,9 @@ class Backlogs:
         With `has_ended`, they include those that the end of the session has cleared.
         """
         records = self.since(key, trimmed.start) if trimmed else ()
-        return unfinished_shares((one for one in records if not (has_ended and _is_cleared(one))), trimmed)
+        return unfinished_in(
+            (one for one in records if not (has_ended and _is_cleared(one))), trimmed, is_shared
+        )
 
     def since(self, key: str, start: int) -> Iterator[Message | Event]:
         """The log's records from an offset on, with duplicates; raises `KafkaException`."""

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from itertools import islice
 from typing import NamedTuple
 
 from contracts.overflow import Overflow
-from contracts.persisted_log import PendingBacklog
+from contracts.persisted_log import PendingBacklog, has_offset, is_shared
 from contracts.persisted_record import Message
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlogs import fold_backlog
 from coordinator.forwarding.cursor import PersistedLogCursor
+from coordinator.forwarding.overflows import Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
 from kafkaio.retried_batches import RetriedBatches
+from sluicemq.formats.headers import QOS
 from stores.errors import StoreUnavailableError
 from stores.port import ClientBacklog, Store
 
@@ -27,7 +31,7 @@ class _Loaded(NamedTuple):
     backlog: PendingBacklog[Message]
     end: int
     deduplication: dict[int, int]
-    stored: ClientBacklog
+    overflow: Overflow
 
 
 class BacklogLoader:
@@ -39,16 +43,10 @@ class BacklogLoader:
         store: Store,
         ranges: OffsetRangeReader,
         loaded: Callable[[Attachment], None],
-        drop: Callable[[str, Overflow], None],
+        overflows: Overflows,
     ) -> None:
-        """`drop` is given what the store has trimmed from a client's backlog, and the client does not get."""
-        self._cursor, self._store, self._ranges, self._loaded, self._drop = (
-            cursor,
-            store,
-            ranges,
-            loaded,
-            drop,
-        )
+        self._cursor, self._store, self._ranges, self._loaded = cursor, store, ranges, loaded
+        self._overflows = overflows
         self._batches: RetriedBatches[Attachment] = RetriedBatches(
             self._load,
             lambda one: not one.is_closed,
@@ -56,11 +54,11 @@ class BacklogLoader:
             "the backlogs of %d clients",
             _BATCH,
         )
-        self._members: RetriedBatches[_Loaded] = RetriedBatches(
-            self._restore,
+        self._slow: RetriedBatches[_Loaded] = RetriedBatches(
+            self._search_log,
             lambda one: not one.attachment.is_closed,
             (KafkaException,),
-            "the shared messages of %d member",
+            "the trimmed messages of %d client",
             1,
         )
 
@@ -71,7 +69,7 @@ class BacklogLoader:
     def stop(self) -> None:
         """Cancel all loads."""
         self._batches.stop()
-        self._members.stop()
+        self._slow.stop()
 
     async def _load(self, attachments: list[Attachment]) -> None:
         loop, partition, thread = asyncio.get_running_loop(), self._cursor.partition, self._ranges.thread
@@ -87,25 +85,36 @@ class BacklogLoader:
                 continue
             own, (backlog, deduplication) = stored[attachment.client_id], backlogs[attachment.client_id]
             own_end = max(end, own.position.next_offset if own.position else 0)
-            loaded = _Loaded(attachment, backlog, own_end, deduplication, own)
-            if own.trimmed:
-                self._members.add(loaded)
+            if own.overflow is None:
+                attachment.loaded(backlog, own_end, deduplication)
+                self._loaded(attachment)
+                continue
+            loaded = _Loaded(attachment, backlog, own_end, deduplication, own.overflow)
+            if own.trimmed or attachment.most_unknown:
+                self._slow.add(loaded)
             else:
-                self._finish(loaded, ())
+                self._finish(loaded, (), attachment.sent)
 
-    async def _restore(self, members: list[_Loaded]) -> None:
-        for one in members:
-            partition, client_id = self._cursor.partition, one.attachment.client_id
-            trimmed = await self._ranges.unfinished_shares(partition, client_id, one.stored.trimmed, one.end)
-            if not one.attachment.is_closed:
-                self._finish(one, trimmed)
+    async def _search_log(self, batch: list[_Loaded]) -> None:
+        for one in batch:
+            attachment, overflow = one.attachment, one.overflow
+            find = partial(self._ranges.unfinished, self._cursor.partition, attachment.client_id, end=one.end)
+            shares = await find(overflow.shared, is_shared)
+            sent = await find(overflow.offsets, _is_qos_2) if attachment.most_unknown else attachment.sent
+            if not attachment.is_closed:
+                self._finish(one, shares, sent)
 
-    def _finish(self, loaded: _Loaded, trimmed: Sequence[int]) -> None:
-        attachment, overflow = loaded.attachment, loaded.stored.overflow
-        # A connection that resumes may get a part of the overflow from the log, or have got it.
-        if overflow and not trimmed and not attachment.is_resumed:
-            self._drop(attachment.client_id, overflow)
-        attachment.loaded(loaded.backlog, loaded.end, loaded.deduplication, trimmed)
+    def _finish(self, loaded: _Loaded, shares: Sequence[int], sent: Sequence[int]) -> None:
+        """Load a queue that the store has trimmed, given its trimmed shared messages and those that may be sent."""
+        attachment, backlog, end, deduplication, overflow = loaded
+        if not attachment.is_resumed:  # or it has got, or will get, a part of the overflow from the log
+            # The client may wait for their PUBREL, and until then ignores a message with the same packet id (I5).
+            trimmed = (at for at in sent if at in overflow.offsets and not has_offset(shares, at))
+            lost = (at for at in trimmed if at not in backlog.pending and at not in backlog.received_offsets)
+            released = list(islice(lost, attachment.most_unknown or None))
+            backlog.received(released)
+            self._overflows.loaded(attachment.client_id, None if shares else overflow, released)
+        attachment.loaded(backlog, end, deduplication, shares)
         self._loaded(attachment)
 
     async def _read_store(self, clients: list[str]) -> dict[str, ClientBacklog]:
@@ -122,3 +131,7 @@ class BacklogLoader:
             client_id: (fold_backlog(client_id, stored[client_id], records), deduplication)
             for client_id, (records, deduplication) in later.items()
         }
+
+
+def _is_qos_2(message: Message) -> bool:
+    return (QOS, b"2") in message.headers

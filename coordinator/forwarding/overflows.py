@@ -6,10 +6,11 @@ Only a forwarder knows that: it serves a connected client from the log, whatever
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 
 from contracts.overflow import Overflow
+from contracts.persisted_log import is_shared
 from contracts.persisted_record import EventKind, encode_event, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
@@ -56,9 +57,15 @@ class Overflows:
         if self._task is not None:
             self._task.cancel()
 
-    def drop(self, client_id: str, overflow: Overflow) -> None:
-        """Give up an overflow, which must have no unfinished shared message."""
-        self._append(encode_key(client_id), *encode_event(EventKind.DROPPED, overflow.mark))
+    def loaded(self, client_id: str, dropped: Overflow | None, released: Sequence[int]) -> None:
+        """A connection begins without the messages of an overflow, and sends only PUBREL for the `released` ones."""
+        if dropped is not None:
+            self._write(client_id, EventKind.DROPPED, (*dropped.mark, len(released)))
+        if released:
+            self._write(client_id, EventKind.RECEIVED, released)
+
+    def _write(self, client_id: str, kind: EventKind, value: Sequence[int]) -> None:
+        self._append(encode_key(client_id), *encode_event(kind, value))
 
     async def _look(self) -> None:
         with suppress(StoreUnavailableError, KafkaException):  # outages have their own health checks
@@ -71,7 +78,7 @@ class Overflows:
                 if (seen := earlier.get(client_id)) is None:
                     self._unclaimed[client_id] = overflow
                 elif not await self._has_shares(client_id, seen):
-                    self.drop(client_id, seen)
+                    self._write(client_id, EventKind.DROPPED, seen.mark)
 
     async def _has_shares(self, client_id: str, overflow: Overflow) -> bool:
         """The log is read again only after further acknowledgements."""
@@ -79,7 +86,7 @@ class Overflows:
             return False
         finished = overflow.total - overflow.unsettled
         if self._with_shares.get(client_id) != finished:
-            if not await self._ranges.unfinished_shares(self._partition, client_id, overflow.shared):
+            if not await self._ranges.unfinished(self._partition, client_id, overflow.shared, is_shared):
                 return False
             self._with_shares[client_id] = finished
         return True

@@ -50,7 +50,7 @@ class ForwardedPartition:
         # A client can have several: a late request of a superseded edge must not displace the current one.
         self._clients: dict[str, dict[Attachment, Stream]] = {}
         self._overflows = Overflows(cursor.partition, store, ranges, self._clients, append)
-        self._loader = BacklogLoader(cursor, store, ranges, self._loaded, self._overflows.drop)
+        self._loader = BacklogLoader(cursor, store, ranges, self._loaded, self._overflows)
         self._due: set[Stream] = set()
         self._timer: asyncio.TimerHandle | None = None
         self._paused_until = 0.0

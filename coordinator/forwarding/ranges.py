@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 from typing import NamedTuple
 
 from contracts.client_offsets import client_offsets
-from contracts.persisted_log import Position, Repeats, unfinished_shares
+from contracts.persisted_log import Position, Repeats, unfinished_in
 from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.cursor import decode_record
 from kafkaio import Kafka
@@ -98,16 +98,23 @@ class OffsetRangeReader:
             found, start = self.scan(partition, [key], range(max(start, 0), end), _FOLLOWED)
             yield from found.get(key, ())
 
-    async def unfinished_shares(
-        self, partition: int, key: str, offsets: range, end: int | None = None
+    async def unfinished(
+        self,
+        partition: int,
+        key: str,
+        offsets: range,
+        is_wanted: Callable[[Message], bool],
+        end: int | None = None,
     ) -> Sequence[int]:
-        """Where a member has shared messages to get within `offsets`, as of `end`; raises `KafkaException`.
+        """Where a client has unfinished messages of a kind within `offsets`, as of `end`; raises `KafkaException`.
 
         It has its own thread, so that a long read holds up no other client's backlog (I10).
         """
+        if not offsets:
+            return ()
         records = self.follow(partition, key, offsets.start, end)
         loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._slow_thread, unfinished_shares, records, offsets)
+        return await loop.run_in_executor(self._slow_thread, unfinished_in, records, offsets, is_wanted)
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""

@@ -13,6 +13,7 @@ from contracts.wall_clock import epoch_ms
 from kafkaio.driver_writer import driver_writer
 from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
 from routing.supervision.supervisor import Supervisor
+from telemetry.growth import Growth
 from telemetry.health import Health
 from telemetry.version import installed_version
 
@@ -37,9 +38,10 @@ def describe(
     incarnation, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), installed_version()
     name = router_id or f"{socket.gethostname()}-{os.getpid()}"
     removable = supervisor.topics.downlink_prefix, supervisor.topics.application_share_prefix
+    drops = Growth()
 
     def state() -> RouterState:
-        plan, stats = supervisor.plan, supervisor.stats
+        plan, stats, dropped = supervisor.plan, supervisor.stats, supervisor.metrics.drops.totals()
         routed = plan.generation.offsets if not stats.routed else stats.routed
         return RouterState(
             at_ms=epoch_ms(),
@@ -69,7 +71,8 @@ def describe(
             has_stable_id=bool(router_id),
             is_active=stats.is_active,
             takeovers=stats.takeovers,
-            dropped=supervisor.metrics.drops.totals(),
+            dropped=dropped,
+            dropped_per_s=drops.per_second(sum(dropped.values())),
         )
 
     return state

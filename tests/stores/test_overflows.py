@@ -45,6 +45,17 @@ def test_a_mark_drops_only_what_it_covers_and_only_once(store):
     assert (write(store, dropped(21, early)), store.counts().dropped) == (0, 5)
 
 
+def test_a_load_ends_an_overflow_and_its_releases_still_count(store):
+    write(store, *map(message, range(5)))
+    loaded = Event(5, "a", EventKind.DROPPED, (*store.overflows(0)["a"].mark, 2))
+    assert write(store, loaded, received(6, 0, 1), acked(7, 0)) == 3
+    assert (store.backlog(0, "a").overflow, store.backlog(0, "a").received) == (None, {1})
+    write(store, message(8))
+    loaded = Event(10, "a", EventKind.DROPPED, (*store.overflows(0)["a"].mark, 0))
+    write(store, message(9))
+    assert (write(store, loaded), store.overflows(0)) == (1, {"a": Overflow(4, 4, 2, 1)})
+
+
 def test_a_members_shared_messages_are_remembered_until_a_forwarder_has_checked_them(store):
     records = [message(0), *(message(at, headers=SHARED) for at in range(1, 5))]
     write(store, *records, *(message(at, "$share/g/t", headers=SHARED) for at in range(5, 8)))

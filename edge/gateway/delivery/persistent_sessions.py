@@ -89,12 +89,14 @@ class PersistentSessions:
     def _resume_device(
         self, devices: Devices, connection: Connection, granted: Granted, accept: Callable[[], None]
     ) -> None:
+        sent = None if granted.is_sent_unknown else granted.sent
+
         def attach() -> None:
             # Before CONNACK, because pipelined packets may end the connection at once.
-            devices.attach(connection, None if granted.is_sent_unknown else granted.sent)
+            devices.attach(connection, sent)
             accept()
 
-        devices.open(connection)
+        devices.open(connection, sent if _has_used_qos_2(granted) else ())
         then = partial(devices.when_confirmed, connection, attach) if granted.session_present else attach
         self._resume_subscriptions(connection, granted, then)
 
@@ -144,6 +146,14 @@ class PersistentSessions:
         if connection.handle is not None and connection.handle.client_type == APPLICATION:
             return self._applications
         return self._devices
+
+
+def _has_used_qos_2(granted: Granted) -> bool:
+    """Only such a client is sure to answer a PUBREL."""
+    earlier = (
+        one for change in (granted.history.changes if granted.history else ()) for one in change.before
+    )
+    return any(one.qos == 2 for one in (*granted.subscriptions, *earlier))
 
 
 def _is_open(connection: Connection) -> bool:

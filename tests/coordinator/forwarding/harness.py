@@ -174,10 +174,10 @@ class Edge:
         self.relay = Relay(services, TOPICS.of_attachments(1), self.world, None)
         self.link.change_coordinator(services)
 
-    def open(self, receive_maximum=10, client_id="c"):
+    def open(self, receive_maximum=10, client_id="c", sent_at_qos_2=()):
         self.client = FakeConnection(client_id, receive_maximum)
         self.local.add(self.client, "a", Subscription(2))
-        self.devices.open(self.client)
+        self.devices.open(self.client, sent_at_qos_2)
 
     async def connect(self, sent=(), **options):
         self.open(**options)

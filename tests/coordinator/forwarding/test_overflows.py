@@ -8,6 +8,7 @@ import pytest
 
 from contracts.persisted_record import EventKind
 from edge.gateway.matching.local import Subscription
+from edge.mqtt.packets import Publish, PubRel
 from stores import Limits, open_store
 from tests.coordinator.forwarding.harness import Edge
 from tests.coordinator.shares.test_dispatch import message
@@ -39,10 +40,11 @@ class Client:
 
     def __init__(self, world):
         self.world, self.edge = world, Edge(world, max_queued=4)
-        self.is_connected, self.sent = False, ()
+        self.is_connected, self.sent, self.has_qos_2 = False, (), False
         self.plain, self.shared, self.acknowledged = [], [], Counter()
 
     def publish(self, count, qos=1):
+        self.has_qos_2 |= qos == 2
         self.plain += self.world.route(count, qos)
 
     def dispatch(self, count, qos=1):
@@ -51,7 +53,7 @@ class Client:
             self.world.append(b"c", self.shared[-1], message(qos, f"1000001:{number}", GROUP))
 
     async def connect(self):
-        self.edge.open(receive_maximum=2)
+        self.edge.open(receive_maximum=2, sent_at_qos_2=self.sent if self.has_qos_2 else ())
         self.edge.local.add(self.edge.client, GROUP, Subscription(2))
         self.edge.devices.attach(self.edge.client, self.sent)
         self.is_connected = True
@@ -59,7 +61,7 @@ class Client:
 
     async def leave(self):
         sent = await self.edge.disconnect()
-        self.is_connected, self.sent = False, self.sent if sent is None else sent
+        self.is_connected, self.sent = False, self.sent if sent is None else tuple(sent)
 
     async def read(self, rounds):
         for _ in range(rounds):
@@ -113,6 +115,30 @@ async def test_a_member_that_returns_gets_all_shared_messages_in_order(client, q
     if qos == 1:
         await client.leave()  # which writes the PUBACKs that the edge has collected
     assert (await client.dropped(), client.world.store.overflows(0)) == (0, {})
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+@pytest.mark.parametrize("abandons", [False, True])
+async def test_an_open_exchange_is_released_although_its_message_is_dropped(client, is_lost, abandons):
+    await client.connect()
+    client.publish(30, 2)
+    await client.read(8)
+    open_ids = {one.packet_id for one in await client.edge.next() if isinstance(one, Publish)}
+    assert len(open_ids) == 2
+    await client.leave()
+    client.sent = None if is_lost else client.sent
+    lost = await client.dropped()
+    if abandons:
+        client.edge.open(sent_at_qos_2=client.sent)
+        await client.world.run()
+        await client.leave()
+        await client.dropped()
+    await client.connect()
+    while packets := await client.edge.next():
+        open_ids -= {one.packet_id for one in packets if isinstance(one, PubRel)}
+        client.acknowledged.update(client.edge.acknowledge(packets))
+    assert open_ids == set()
+    assert await client.dropped() == lost == 30 - len(client.acknowledged)
 
 
 async def test_a_new_session_gets_nothing_of_the_previous_ones_overflow(client):

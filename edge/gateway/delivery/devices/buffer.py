@@ -16,9 +16,19 @@ class Buffer:
     """It outlives a stream, so a new forwarder continues exactly after the last message (I5, I6)."""
 
     def __init__(
-        self, client_id: str, attachment: int, max_messages: int, max_bytes: int, in_flight: int
+        self,
+        client_id: str,
+        attachment: int,
+        max_messages: int,
+        max_bytes: int,
+        in_flight: int,
+        sent: tuple[int, ...] | None = (),
     ) -> None:
-        """The forwarder queues up to `max_messages` and `max_bytes`; `in_flight` is the MQTT window."""
+        """The forwarder queues up to `max_messages` and `max_bytes`; `in_flight` is the MQTT window.
+
+        `sent` is as in `Attach`, or None if it is unknown.
+        """
+        self._sent = sent
         self.client_id, self.attachment = client_id, attachment
         self.unsent: deque[Message] = deque()
         self.sizes: dict[int, int] = {}
@@ -41,15 +51,16 @@ class Buffer:
 
     def attach(self, complete: int) -> tuple[Attach, Credit]:
         """The commands that attach it to a new stream; `complete` is from the last page of the previous one."""
-        resume = None
+        resume, sent, most_unknown = None, self._sent or (), self._max_messages if self._sent is None else 0
         if (backlog := self.backlog) is not None:
+            sent, most_unknown = (), 0
             if self._is_current:
                 self._next_offset = max(self._next_offset, self.last_offset + 1, backlog.end, complete)
             resume = Resume(self._next_offset, backlog.end, backlog.deduplication)
         self._is_current = False
         self._freed_messages = self._freed_bytes = 0
         return (
-            Attach(self.client_id, self.attachment, resume, *self._limits),
+            Attach(self.client_id, self.attachment, resume, *self._limits, sent, most_unknown),
             Credit(self.client_id, self._max_messages - len(self.sizes), self._max_bytes - self._bytes),
         )
 

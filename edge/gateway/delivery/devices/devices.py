@@ -41,11 +41,11 @@ class Devices(Feeds[Feed]):
         self._buffers: dict[Connection, Buffer] = {}
         self._waiting: dict[Connection, tuple[Callable[[], None], asyncio.TimerHandle]] = {}
 
-    def open(self, connection: Connection) -> None:
-        """Request the messages of a client that has been granted its session."""
+    def open(self, connection: Connection, sent_at_qos_2: tuple[int, ...] | None = ()) -> None:
+        """Request the messages of a client that has been granted its session. See `Buffer` for the offsets."""
         window = connection.core.limits.maximum_in_flight
         buffer = self._buffers[connection] = Buffer(
-            connection.client_id, next(self._attachments), *self._limits, window
+            connection.client_id, next(self._attachments), *self._limits, window, sent_at_qos_2
         )
         self._streams.attach(buffer, partial(self._changed, connection))
 
