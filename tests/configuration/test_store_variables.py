@@ -2,7 +2,7 @@
 
 import json
 from contextlib import suppress
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -26,6 +26,7 @@ def sluicemq(tmp_path, monkeypatch, capsys):
     for name in ("telemetry.logs", "admin.cli.administration"):
         monkeypatch.setattr(f"{name}.configure_logs", Mock())
     monkeypatch.setattr("admin.cli.administration.checked_connection", Mock())
+    monkeypatch.setattr("kafkaio.clock_watch.ClockWatch", MagicMock())
     monkeypatch.setattr("admin.cli.up.STOP_SIGNALS", ())
     return Command(tmp_path, monkeypatch, capsys)
 

@@ -29,7 +29,7 @@ class Resuming:
         self.link = FakeLink()
         feeding = SimpleNamespace(
             resume=self._resume,
-            open=lambda _: None,
+            open=lambda *_: None,
             when_confirmed=lambda _, ready: ready(),
             attach=lambda *_: self.done.append("attached"),
         )
