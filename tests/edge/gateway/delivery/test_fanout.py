@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import cast
+from unittest.mock import Mock
 
 from confluent_kafka import Message
 from hypothesis import given
@@ -357,6 +358,18 @@ async def test_qos_0_above_a_clients_rate_is_dropped() -> None:
         here.take(Sent((0, number), "t", 0), "t")
     assert (len(here.got("c")), len(here.got("d"))) == (2, 3)
     assert (here.counters.dropped_over_rate, here.counters.deliveries) == (1, 5)
+
+
+async def test_an_overflow_counts_its_client_once_and_each_dropped_message():
+    slow = FakeClient("c")
+    slow.disconnect_soon = Mock()
+    here = Setting(slow)
+    here.subscribe("c", "t", Subscription(1))
+    for number in range(3_000):
+        here.take(Sent((0, number), "t"), "t")
+    counters = here.counters
+    assert (counters.disconnected_slow, slow.disconnect_soon.call_count) == (1, 1)
+    assert counters.dropped_disconnected == 3_000 - counters.deliveries > 1
 
 
 async def test_a_replay_with_a_newer_table_delivers_nothing_before_an_answered_probe():

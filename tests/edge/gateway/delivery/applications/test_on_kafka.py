@@ -22,6 +22,7 @@ from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, SubAck, 
 from edge.mqtt.properties import Properties
 from kafkaio.agreement import Agreement
 from kafkaio.settings_log import SettingsLog
+from kafkaio.topics import delete_records
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import eventually
@@ -144,6 +145,24 @@ async def test_messages_queued_while_offline_are_delivered(
     new = router.write(1)
     async with application(two[1], client_id, version) as here:  # On the same reader as before.
         assert await here.take(1) == new
+
+
+async def test_unread_messages_that_retention_deleted_count_once(cluster, start, unique):
+    gateway, address = await start("gw1", application_clients="app.*")
+    router = Router(cluster, client_id := unique("app"))
+    async with application(address, client_id) as here:
+        await here.subscribe()
+        assert await here.take(len(live := router.write(3))) == live
+        await here.leave()
+    kept = router.write(10)[4:]
+    delete_records(cluster.kafka, cluster.topics.application(client_id), {0: 3 + 4})
+    for _ in range(2):
+        async with application(address, client_id) as here:
+            assert await here.take(len(kept)) == kept
+            await here.leave()
+        await eventually(lambda: gateway.counters.dropped_retention, "the count")
+        kept = router.write(2)
+    assert gateway.counters.dropped_retention == 4
 
 
 class TestOnTwoGateways(SharedGateways):
