@@ -15,6 +15,9 @@ from bench.chaos.verdict.repeats import Copy
 from bench.chaos.verdict.subscriptions import UNSUBSCRIBED, Reception
 from sluicemq.formats.topics import parse_share
 
+_Place = tuple[int, int | None]
+"""A SUBSCRIBE's index, and the value that raced with it, or None for its one copy."""
+
 
 def check_retained(evidence: Evidence) -> Iterator[Case]:
     """Check all sessions."""
@@ -115,7 +118,7 @@ def _check_copies(
     for copy in copies:
         earlier, latest[copy.arrival.number] = latest.get(copy.arrival.number), copy
         repeats.append((copy.arrival, resent_to(evidence, subscriber, earlier, copy) if earlier else []))
-    answered: set[tuple[int, int | None]] = set()
+    answered: dict[_Place, list[_Place]] = {}
     for arrival, causes in sorted(
         repeats, key=lambda one: bool(one[1])
     ):  # Those without an excuse choose first.
@@ -125,10 +128,9 @@ def _check_copies(
             for index, one in enumerate(subscribes)
             if one.sent_at < arrival.at <= deadlines[index]
         ]
-        places: list[tuple[int, int | None]] = [(index, None) for index, _ in asked]
+        places: list[_Place] = [(index, None) for index, _ in asked]
         places = [(index, value.number) for index, one in asked if _has_raced(evidence, value, one)] + places
-        if place := next((one for one in places if one not in answered), None):
-            answered.add(place)
+        if _assign(places, answered, set()):
             yield case
             continue
         for _, one in asked:
@@ -137,6 +139,17 @@ def _check_copies(
                 causes.append(Cause.of_failure(Excuse.READ_AGAIN, failure, whom, 1))
         unasked = f"the copy of {value.described} for {session.receiver(arrival)} answers no SUBSCRIBE"
         yield case.violated(unasked).unless(*causes)
+
+
+def _assign(places: list[_Place], taken: dict[_Place, list[_Place]], tried: set[_Place]) -> bool:
+    """Give a copy one of its places. The copy that has taken it may move to another of its own."""
+    for place in places:
+        if place not in tried:
+            tried.add(place)
+            if place not in taken or _assign(taken[place], taken, tried):
+                taken[place] = places
+                return True
+    return False
 
 
 def _has_raced(evidence: Evidence, value: Message, subscribe: Change) -> bool:

@@ -371,6 +371,16 @@ class TestRetained:
         client.receive(0, retain=True)
         assert run.found() == []
 
+    def test_a_later_copy_does_not_take_the_only_subscribe_of_an_earlier_one(self):
+        run = Run(retained=(0, 2))
+        client = run.client(at=199).receive(0, retain=True).receive(1).leave(203)
+        client.session.receive_maximum = 1  # the repeat of message 1 uses up this reconnect's excuse
+        client.connect(210).receive(1).change("t", 2, 220).receive(0, retain=True).receive(2)
+        client.change("t", 2, 350).receive(2, retain=True).receive(3, 4)
+        assert run.found() == []
+        client.receive(2, 2, 2, retain=True)
+        assert (RETAINED, 2) in run.found()
+
     @pytest.mark.parametrize(("retained", "is_resent"), [((0, 4), False), ((0, 4), True), ((4,), False)])
     def test_a_copy_is_of_the_newest_value(self, retained, is_resent):
         run = Run(retained=retained)
