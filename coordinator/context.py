@@ -53,6 +53,9 @@ class CoordinatorContext:
         self.application_properties = parse_topic_properties(config.application_topic_properties)
         # Whatever its own packet limit, it copies messages that other nodes have accepted.
         self.appender = Appender(self.kafka, on_fatal, LARGEST_RECORD_BYTES)
+        self.publish_appender = Appender(self.kafka, on_fatal, LARGEST_RECORD_BYTES)
+        """For publishes, probes and fences; `appender` has all other logs. A producer sends a request for each
+        partition, and a broker serves them in turn, so with one producer a publish would wait for dozens of others."""
         self.round_trip = round_trip(self.kafka)
         self.reader = SharedReader(self.kafka, "state", STATE_SETTINGS)
         """For every log but those of messages."""
@@ -60,3 +63,11 @@ class CoordinatorContext:
         self.destinations = Destinations(self.kafka, self.topic_cache)
         self.logs = Logs(self.topics, partitions[self.topics.subscriptions], self.appender)
         self.services = Services()
+
+    def unacknowledged(self) -> int:
+        """`Appender.pending` of both appenders."""
+        return self.appender.pending + self.publish_appender.pending
+
+    def stalled_for(self) -> float:
+        """The longer `Appender.stalled_for`."""
+        return max(self.appender.stalled_for, self.publish_appender.stalled_for)

@@ -25,7 +25,7 @@ class LocalLink(Link):
     def __init__(self, context: CoordinatorContext, publishing: PublishingService) -> None:
         self.publish: Callable[[InboundMessage], None] = publishing.publish
         self._fenced = publishing.fenced
-        self._logs, self._services, self._appender = context.logs, context.services, context.appender
+        self._logs, self._services, self._context = context.logs, context.services, context
         self._loop = asyncio.get_running_loop()
         self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
         self._peer = Peer(*context.me, is_remote=False, emit=self._emit)
@@ -34,12 +34,12 @@ class LocalLink(Link):
     @property
     @override
     def pending(self) -> int:
-        return self._appender.pending
+        return self._context.unacknowledged()
 
     @property
     @override
     def stalled_for(self) -> float:
-        return self._appender.stalled_for
+        return self._context.stalled_for()
 
     @override
     def append(

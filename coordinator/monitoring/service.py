@@ -41,16 +41,11 @@ class MonitoringService:
         store_id: Callable[[], str | None],
     ) -> None:
         """`essential_topics` must be available for readiness; `checks` are those of the other components."""
-        config, counters, appender, services = (
-            context.config,
-            context.counters,
-            context.appender,
-            context.services,
-        )
+        config, counters, services = context.config, context.counters, context.services
         self._context, self._probing = context, publishing.probing
         settings = reported_settings(config)
         kafka_check = KafkaCheck(
-            context.kafka, context.topic_cache, essential_topics, lambda: appender.stalled_for
+            context.kafka, context.topic_cache, essential_topics, context.stalled_for
         )
         self.indicators = router_indicators(
             counters, publishing.probing, publishing.router_view
@@ -60,7 +55,7 @@ class MonitoringService:
             dependencies=self._store_checks(),
             gauges={
                 "retained_messages": lambda: len(retained.view),
-                "kafka_unacknowledged_records": lambda: appender.pending,
+                "kafka_unacknowledged_records": context.unacknowledged,
                 "fresh_routes": lambda: len(subscriptions.pending),
                 "remote_edges": lambda: sum(peer.is_remote for peer in services.peers.values()),
             },
@@ -82,7 +77,7 @@ class MonitoringService:
             self.indicators,
             append=context.logs.append,
             publish=publishing.publish,
-            stalled_for=lambda: appender.stalled_for,
+            stalled_for=context.stalled_for,
         )
         self._node_list = NodeList(
             context.node, config.sys_interval, services, live_nodes, publishing.publish
@@ -106,7 +101,7 @@ class MonitoringService:
             self._reporter.start()
 
     async def stop(self) -> None:
-        """Write the final reports; the caller flushes the appender."""
+        """Write the final reports; the caller flushes the appenders."""
         self._node_list.stop()
         self._broker_topics.stop()
         self._reporter.stop()

@@ -79,7 +79,7 @@ class PublishingService:
             topics.publishes,
             partitions[topics.publishes],
             context.node,
-            context.appender,
+            context.publish_appender,
             subscriptions.pending,
             self.router_view,
             context.config.probe_interval,

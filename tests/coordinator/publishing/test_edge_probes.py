@@ -17,11 +17,11 @@ from tests.live.peers import eventually
 class Coordinator:
     def __init__(self):
         self.topics, self.partitions = SimpleNamespace(publishes="all"), {"all": 2}
-        self.appender, self.services = FakeKafka(), Services()
+        self.publish_appender, self.services = FakeKafka(), Services()
         self.probes = EdgeProbes(self)
 
     async def acknowledge(self, error=None):
-        kafka = self.appender
+        kafka = self.publish_appender
         await eventually(lambda: kafka.appended, "a probe")
         assert [dict(headers)["node"] for _, headers, _ in kafka.appended] == [b"edge1"] * 2
         kafka.acknowledge(0, error)
@@ -38,7 +38,7 @@ async def test_requests_during_a_probe_share_the_next():
         probes.request()
     await coordinator.acknowledge()
     await coordinator.acknowledge()
-    assert [partition for _, partition, _ in coordinator.appender.places] == [0, 1, 0, 1]
+    assert [partition for _, partition, _ in coordinator.publish_appender.places] == [0, 1, 0, 1]
     assert not link.unanswered
 
 

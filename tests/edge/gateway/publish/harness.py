@@ -165,7 +165,7 @@ class Setting:
     def _publisher(self):
         context = SimpleNamespace(
             topics=SimpleNamespace(publishes="publishes", delayed="delayed"),
-            appender=self.kafka,
+            publish_appender=self.kafka,
             partitioner=TopicPartitioner(DEFAULT_RULES, 3),
         )
         return Publisher(

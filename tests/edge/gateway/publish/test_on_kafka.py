@@ -1,10 +1,12 @@
 """The publish path of a remote edge on a real Kafka, without a router."""
 
 import asyncio
+from unittest.mock import patch
 
 import pytest
 
 from bench.relay import KafkaRelay
+from contracts.link.port import Log
 from contracts.link.publishing import GetPublishEnds, RecoverExchanges, SendProbe
 from contracts.probe_record import encode_headers
 from contracts.session_event import InboundExchange
@@ -29,6 +31,16 @@ async def ask(node, query):
 
 def published(cluster):
     return [one for one in records(cluster, cluster.topics.publishes) if one.key() == b"t"]
+
+
+async def test_a_publish_does_not_queue_behind_the_records_of_other_logs(cluster, start):
+    gateway, address = await start("gw1")
+    peer, link = await Peer.connect(address), gateway.edge.context.link
+    with patch.object(gateway.coordinator.context.appender, "_produce", side_effect=BufferError):
+        link.append(Log.SUBSCRIPTIONS, b"other\0filter", None)
+        assert await peer.publish("t", "ahead", 1) == 0
+        assert link.pending
+    assert [one.value() for one in published(cluster)] == [b"ahead"]
 
 
 async def test_publishes_during_a_stall_arrive_in_order(cluster, relay, start):
