@@ -71,3 +71,7 @@ class CoordinatorContext:
     def stalled_for(self) -> float:
         """The longer `Appender.stalled_for`."""
         return max(self.appender.stalled_for, self.publish_appender.stalled_for)
+
+    def is_cut_off(self) -> bool:
+        """Whether Kafka has acknowledged nothing at all for longer than a failover takes. Any thread may call it."""
+        return min(self.appender.stalled_for, self.publish_appender.stalled_for) > self.round_trip.patience()

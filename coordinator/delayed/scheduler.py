@@ -94,6 +94,7 @@ class Scheduler(GroupRole[DelayedPartition]):
             topic=self._topics.delayed,
             client_id=context.member,
             session_timeout_ms=context.session_timeout_ms,
+            is_cut_off=context.is_cut_off,
             transactional_id=lambda number: f"{self._topics.delayed}-{number}",
         )
         self.worker = GroupWorker(spec, self)

@@ -55,6 +55,7 @@ class ForwarderRole(GroupRole[OwnershipTerm]):
             topic=self._topics.attachments,
             client_id=context.member,
             session_timeout_ms=context.session_timeout_ms,
+            is_cut_off=context.is_cut_off,
             transactional_id=None,
         )
         self.worker = GroupWorker(spec, self)

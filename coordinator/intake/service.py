@@ -52,6 +52,7 @@ class Intake(GroupRole[IntakePartition]):
             topic=self._topics.inbox,
             client_id=context.member,
             session_timeout_ms=context.session_timeout_ms,
+            is_cut_off=context.is_cut_off,
             transactional_id=lambda number: f"{self._topics.inbox}-{number}",
             state_topics=(self._topics.edges,),
             fetches=False,

@@ -44,9 +44,7 @@ class MonitoringService:
         config, counters, services = context.config, context.counters, context.services
         self._context, self._probing = context, publishing.probing
         settings = reported_settings(config)
-        kafka_check = KafkaCheck(
-            context.kafka, context.topic_cache, essential_topics, context.stalled_for
-        )
+        kafka_check = KafkaCheck(context.kafka, context.topic_cache, essential_topics, context.stalled_for)
         self.indicators = router_indicators(
             counters, publishing.probing, publishing.router_view
         ) | Indicators(

@@ -69,6 +69,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             topic=topics.shares,
             client_id=context.member,
             session_timeout_ms=context.session_timeout_ms,
+            is_cut_off=context.is_cut_off,
             transactional_id=lambda number: f"{topics.shares}-{number}",
             state_topics=(topics.share_states,),
             retriable=(StoreUnavailableError,),

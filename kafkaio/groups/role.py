@@ -40,6 +40,8 @@ class GroupSpec:
     """Whether batches report the ends of partitions."""
     retriable: tuple[type[Exception], ...] = ()
     """The role's expected failures besides Kafka's; they are logged without a traceback."""
+    is_cut_off: Callable[[], bool] = lambda: False
+    """Whether the node has long had no answer from Kafka. The member then leaves for a while (rejoining.py)."""
 
 
 class PartitionState(Protocol):

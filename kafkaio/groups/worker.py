@@ -21,6 +21,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from kafkaio.batches import offset_of, poll_batch
 from kafkaio.clients import group_settings, new_consumer
 from kafkaio.groups.assignment import Assignment
+from kafkaio.groups.rejoining import await_recovery
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State
 from kafkaio.groups.stalls import Stalls
 from sluicemq.kafka.errors import KafkaNotReadyError
@@ -49,6 +50,10 @@ _SETTINGS = {
 
 class _JoinTimeoutError(KafkaNotReadyError):
     """A consumer without partitions has not joined its group in time."""
+
+
+class _CutOffError(KafkaNotReadyError):
+    """See `GroupSpec.is_cut_off`."""
 
 
 class GroupWorker(Generic[State]):
@@ -97,6 +102,11 @@ class GroupWorker(Generic[State]):
                         spec, self._role, consumer, self._stalls, _JOIN_POLL_INTERVALS * poll_interval
                     )
                     member.run(self.stopping, self.loaded)
+            except _CutOffError:
+                log.warning("%s: left the group %s, because Kafka does not answer", spec.name, spec.group)
+                self._role.rebalanced(is_lost=True)
+                self._stalls.end(_MEMBERSHIP)  # it serves no partition, and the node reports Kafka itself
+                await_recovery(spec, self.stopping)
             except Exception as error:
                 # A join that is retried during a failover can fence itself. Rejoining as the same instance saves
                 # waiting for it to expire. librdkafka reports the original error only as text.
@@ -133,6 +143,8 @@ class _Member(Generic[State]):
                 if self._has_joined and self._assignment.is_settled:
                     loaded.set()
                 self._step()
+                if self._spec.is_cut_off():
+                    raise _CutOffError
                 self._check_joined()
             self._hand_over()
         finally:

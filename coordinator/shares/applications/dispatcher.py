@@ -68,6 +68,7 @@ class GroupDispatcher(GroupRole[GroupPartition]):
             topic=self._topic,
             client_id=context.member,
             session_timeout_ms=context.session_timeout_ms,
+            is_cut_off=context.is_cut_off,
             transactional_id=lambda _: f"{group}@{context.node}",
         )
         self.worker: GroupWorker[GroupPartition] = GroupWorker(

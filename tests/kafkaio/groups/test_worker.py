@@ -13,7 +13,7 @@ from contracts.kafka_topics import KafkaTopic
 from kafkaio import TopicPartition
 from kafkaio.clients import new_producer
 from kafkaio.destinations import DestinationLostError
-from kafkaio.groups import members, stalls, worker, writers
+from kafkaio.groups import members, rejoining, stalls, worker, writers
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.groups.role import GroupRole, GroupSpec
@@ -31,7 +31,13 @@ pytestmark = pytest.mark.integration
 
 class Collector(GroupRole):
     def __init__(
-        self, kafka, topic, before_load=lambda _: None, before_commit=lambda: None, session_ms=120_000
+        self,
+        kafka,
+        topic,
+        before_load=lambda _: None,
+        before_commit=lambda: None,
+        session_ms=120_000,
+        **fields,
     ):
         self.values, self.loads, self.rebalances = [], [], 0
         self.topic, self.before_load, self.before_commit = topic, before_load, before_commit
@@ -40,9 +46,9 @@ class Collector(GroupRole):
             kafka=kafka,
             group=topic,
             topic=topic,
-            client_id="collector",
             session_timeout_ms=session_ms,
             transactional_id=lambda number: f"{topic}-{number}",
+            **{"client_id": "collector"} | fields,
         )
         self.worker = GroupWorker(spec, self)
 
@@ -146,6 +152,29 @@ async def test_a_blocked_batch_is_reported_and_rebalances_are_still_served(group
     group.release.set()
     await eventually(lambda: first.values == [b"1", b"2"], "each record once")
     await eventually(lambda: first.worker.failure() is None, "the recovery")
+
+
+@pytest.mark.parametrize("until", ["it has recovered", "the other leaves"])
+async def test_a_member_that_was_cut_off_stays_out_of_a_working_group(group, monkeypatch, until):
+    group.create(2)
+    cut_off, describe = threading.Event(), Mock(wraps=rejoining._is_needed)
+    monkeypatch.setattr(rejoining, "_is_needed", describe)
+    monkeypatch.setattr(rejoining, "_RECOVERY_REQUESTS", 1_000)
+    monkeypatch.setattr(rejoining, "time", clock := Mock(monotonic=lambda: 0))
+    returning, other = group.join(client_id="returning", is_cut_off=cut_off.is_set), group.join()
+    await eventually(lambda: returning.loads and other.loads, "both members")
+    cut_off.set()
+    for partition in (0, 1):
+        await eventually(lambda partition=partition: partition in other.loads, "the takeover")
+    returning.loads.clear()
+    cut_off.clear()
+    await eventually(lambda: describe.call_count > 2, "several chances to join")
+    assert (returning.loads, returning.worker.failure()) == ([], None)
+    if until == "the other leaves":
+        other.worker.stop()
+    else:
+        clock.monotonic = lambda: 1e9
+    await eventually(lambda: returning.loads, "its return")
 
 
 async def test_a_member_leaves_a_frozen_leader_without_a_timeout(monkeypatch):

@@ -1,0 +1,36 @@
+"""Keeps a node that was cut off from Kafka out of a group until all its connections have recovered.
+
+Each connection finds the network again at its own next attempt. The first would bring the node partitions that other
+members serve well, and that it could neither read nor write until the last.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+
+from kafkaio.groups.members import GroupDescriber
+from kafkaio.groups.role import GroupSpec
+
+log = logging.getLogger(__name__)
+
+_RECOVERY_REQUESTS = 3  # request timeouts; by then, every connection attempt from before has been repeated
+_POLL = 0.5  # seconds
+
+
+def await_recovery(spec: GroupSpec, stopping: threading.Event) -> None:
+    """Return when the node may join again: at once if the group has not moved on without it, as after Kafka's outage."""
+    describer = GroupDescriber(spec.kafka, spec.group, spec.topic)
+    seconds, cut_off_at = _RECOVERY_REQUESTS * describer.round_trip.request_seconds, time.monotonic()
+    while not stopping.wait(_POLL):
+        if spec.is_cut_off():
+            cut_off_at = time.monotonic()
+        elif time.monotonic() - cut_off_at > seconds or _is_needed(spec, describer):
+            log.info("%s: joining the group %s again", spec.name, spec.group)
+            return
+
+
+def _is_needed(spec: GroupSpec, describer: GroupDescriber) -> bool:
+    members = describer.describe()
+    return members is not None and (not members.client_ids or spec.client_id in members.client_ids)
