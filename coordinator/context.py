@@ -54,8 +54,8 @@ class CoordinatorContext:
         # Whatever its own packet limit, it copies messages that other nodes have accepted.
         self.appender = Appender(self.kafka, on_fatal, LARGEST_RECORD_BYTES)
         self.publish_appender = Appender(self.kafka, on_fatal, LARGEST_RECORD_BYTES)
-        """For publishes, probes and fences; `appender` has all other logs. A producer sends a request for each
-        partition, and a broker serves them in turn, so with one producer a publish would wait for dozens of others."""
+        """For all that a PUBACK waits for, and for probes and fences; `appender` has the other logs. A producer sends
+        a request for each partition, and a broker serves them in turn, so a publish would wait for dozens of others."""
         self.round_trip = round_trip(self.kafka)
         self.reader = SharedReader(self.kafka, "state", STATE_SETTINGS)
         """For every log but those of messages."""

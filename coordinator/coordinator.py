@@ -95,7 +95,7 @@ class Coordinator:
         self._shutdown.push_async_callback(subscriptions.stop)
         self._shutdown.push_async_callback(sessions.stop)  # leaving that group ends this node's sessions
         self._shutdown.callback(context.appender.close)
-        self._shutdown.callback(context.publish_appender.close)  # its reports add retained records
+        self._shutdown.callback(context.publish_appender.close)
         self._shutdown.push_async_callback(self._stop_writers)
 
     async def start(self) -> None:

@@ -23,7 +23,7 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_MAX_IN_FLIGHT = 1_000  # per client, because publishes share the producer
+_MAX_IN_FLIGHT = 1_000  # per client, because session events share the producer
 _BATCH = 100  # copies per event loop iteration
 
 

@@ -46,7 +46,7 @@ class RetainedService:
         config = context.config
         self.quota = RetainedQuota(self.view, config.retained_max, config.retained_max_bytes, counters)
         self.quota.allowance.is_loading = True
-        self.writer = RetainedWriter(topic, context.appender, subscriptions_read)
+        self.writer = RetainedWriter(topic, context.publish_appender, subscriptions_read)
         self._publishes = context.topics.publishes
         recent = RecentSubscriptions()
         repairs = Repairs(self.writer, counters, lambda node: node == context.node or node in services.peers)

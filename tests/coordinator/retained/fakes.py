@@ -71,6 +71,7 @@ class FakeCoordinator:
     def __init__(self, log=()):
         topics = KafkaTopics()
         self.services, self.appender, self.counters = Services(), FakeAppender(), Counters()
+        self.publish_appender = self.appender
         context = SimpleNamespace(
             **vars(self),
             node="c1",

@@ -58,6 +58,7 @@ class Node:
             topics=cluster.topics,
             partitions={cluster.topics.retained: PARTITIONS},
             appender=self.appender,
+            publish_appender=self.appender,
             counters=self.counters,
             services=Services(),
         )

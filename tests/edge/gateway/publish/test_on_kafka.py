@@ -38,7 +38,7 @@ async def test_a_publish_does_not_queue_behind_the_records_of_other_logs(cluster
     peer, link = await Peer.connect(address), gateway.edge.context.link
     with patch.object(gateway.coordinator.context.appender, "_produce", side_effect=BufferError):
         link.append(Log.SUBSCRIPTIONS, b"other\0filter", None)
-        assert await peer.publish("t", "ahead", 1) == 0
+        assert await peer.publish("t", "ahead", 1, retain=True) == 0
         assert link.pending
     assert [one.value() for one in published(cluster)] == [b"ahead"]
 
