@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import threading
 from itertools import pairwise
 
 import httpx
@@ -23,18 +24,29 @@ STORM = Storm("storm", devices=5_000, limit=300, retries=Retries(patience=2.5, p
 BALANCER_CHECK = re.search(r"httpchk GET (\S+)", (ROOT / "docs/deploy/haproxy.cfg").read_text())[1]
 
 
-async def watched_storm(port, metrics_url):
-    """The outcome, whether each of a balancer's checks passed, and the waiting connects at each."""
-    storm, passed, waiting = asyncio.create_task(run_storm(Listeners([port]), STORM)), [], []
-    async with httpx.AsyncClient(base_url=metrics_url.removesuffix("/metrics"), trust_env=False) as http:
-        while not (await asyncio.wait([storm], timeout=1))[0]:
+def watch(metrics_url, is_over):
+    """Whether each of a balancer's checks passed, and the waiting connects at each."""
+    passed, waiting = [], []
+    with httpx.Client(base_url=metrics_url.removesuffix("/metrics"), trust_env=False) as http:
+        while not is_over.wait(1):
             try:
-                passed.append((await http.get(BALANCER_CHECK, timeout=3)).is_success)
+                passed.append(http.get(BALANCER_CHECK, timeout=3).is_success)
             except httpx.TimeoutException:
                 passed.append(False)
-            text = (await http.get("/metrics", timeout=60)).text
+            text = http.get("/metrics", timeout=60).text
             waiting += map(float, re.findall(r"^sluicemq_gateway_connects_waiting (.+)", text, re.MULTILINE))
-    return storm.result(), passed, waiting
+    return passed, waiting
+
+
+async def watched_storm(port, metrics_url):
+    """The checks have their own thread: in the devices' event loop, a request could follow its connect too late."""
+    is_over = threading.Event()
+    watching = asyncio.create_task(asyncio.to_thread(watch, metrics_url, is_over))
+    try:
+        outcome = await run_storm(Listeners([port]), STORM)
+    finally:
+        is_over.set()
+    return outcome, *await watching
 
 
 def test_all_devices_of_a_storm_get_in_and_connected_clients_are_unharmed(tmp_path):
