@@ -20,7 +20,7 @@ _POLL = 0.5  # seconds
 
 
 def await_recovery(spec: GroupSpec, stopping: threading.Event) -> None:
-    """Return when the node may join again: at once if the group has not moved on without it, as after Kafka's outage."""
+    """Wait until the node may join again: briefly if the group has not moved on without it, as after an outage."""
     describer = GroupDescriber(spec.kafka, spec.group, spec.topic)
     seconds, cut_off_at = _RECOVERY_REQUESTS * describer.round_trip.request_seconds, time.monotonic()
     while not stopping.wait(_POLL):
