@@ -37,7 +37,13 @@ class Simulation:
         for number, key in enumerate(KEYS):
             self.append(key, key, [due_header(1_000 * (1 + number // 3))])
         context = SimpleNamespace(
-            node="gw1", topics=TOPICS, counters=Counters(), kafka=None, member="m", session_timeout_ms=1
+            node="gw1",
+            topics=TOPICS,
+            counters=Counters(),
+            kafka=None,
+            member="m",
+            session_timeout_ms=1,
+            is_cut_off=lambda: False,
         )
         worker = SimpleNamespace(stopping=SimpleNamespace(is_set=bool))
         with patch.multiple(scheduler, GroupWorker=lambda *_: worker, RangeReader=lambda *_, **__: self):

@@ -158,6 +158,7 @@ class World:
             topics=TOPICS,
             member="n:boot",
             session_timeout_ms=6_000,
+            is_cut_off=lambda: False,
             destinations=SimpleNamespace(unavailable=lambda _: set()),
             round_trip=RoundTrip(10),
             counters=Counters(),
