@@ -54,10 +54,8 @@ class Publisher:
         delaying: DelayedPublisher,
         fenced: FencedWriter,
     ) -> None:
-        self._appender, self._records = (
-            context.publish_appender,
-            PublishRecords(context.topics, context.partitioner),
-        )
+        self._appender = context.publish_appender
+        self._records = PublishRecords(context.topics, context.partitioner)
         self._routes, self._retained, self._delaying = routes, retained, delaying
         self._barrier = make_barrier(self._release)
         self.publish = self._barrier.enter
