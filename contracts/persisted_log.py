@@ -19,7 +19,7 @@ from typing import Generic, TypeVar
 
 from contracts import json_text
 from contracts.overflow import NO_SETTLEMENT, Settlement
-from contracts.persisted_record import Event, EventKind, Message
+from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from contracts.retained_record import is_copy
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import SHARE_PREFIX
@@ -217,7 +217,7 @@ def unfinished_in(
                 left += 1
         elif record.kind is EventKind.CLEARED:
             is_open, left = bytearray(len(found)), 0
-        elif record.kind is not EventKind.DROPPED:
+        elif record.kind in ACKNOWLEDGEMENTS:
             for offset in record.offsets:
                 index = bisect_left(found, offset)
                 if index < len(found) and found[index] == offset and is_open[index]:
@@ -244,6 +244,8 @@ class ClientChanges:
     """Whether the stored messages that `cleared` deletes are a session's loss."""
     discarded: set[int] = field(default_factory=set)
     """The messages of this batch that are such a loss. They were never stored."""
+    trim_below: int = 0
+    """Finally trim the messages below this offset, even if the queue is within the limit."""
 
     @property
     def has_events(self) -> bool:
@@ -255,7 +257,7 @@ class ClientChanges:
         )
 
     def __bool__(self) -> bool:
-        return self.has_events or bool(self.added)
+        return self.has_events or bool(self.added or self.trim_below)
 
 
 @dataclass(frozen=True, slots=True)
@@ -310,6 +312,9 @@ class PartitionFold:
         elif record.kind is EventKind.DROPPED:
             changes = self._of(record.client_id)
             changes.settlement = changes.settlement.including(record.offsets)
+        elif record.kind is EventKind.TRIMMED:
+            changes = self._of(record.client_id)
+            changes.trim_below = max(changes.trim_below, *record.offsets)
         else:
             self._finish(self._of(record.client_id), record)
 

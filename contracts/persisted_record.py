@@ -40,6 +40,15 @@ class EventKind(StrEnum):
     """A clean start or the end of the session: discards the client's messages before this event."""
     DROPPED = "dropped"
     """Nobody will deliver what the store's limit has trimmed. In place of offsets, it has a `Settlement`."""
+    TRIMMED = "trimmed"
+    """A connection has begun without the messages below its one offset, which the store's limit had trimmed.
+
+    A store that is rolled back and written again in other batches could otherwise keep them, and they would be late.
+    """
+
+
+ACKNOWLEDGEMENTS = (EventKind.ACKED, EventKind.RECEIVED)
+"""The events whose messages need no further PUBLISH."""
 
 
 class Message(msgspec.Struct, frozen=True):
@@ -150,4 +159,6 @@ def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes 
         raise RecordError(f"the value of an {EVENT} {known} is not a JSON array of offsets") from None
     if known is EventKind.DROPPED and len(offsets) not in (2, 3):
         raise RecordError(f"the value of an {EVENT} {known} is not an offset and one or two counts")
+    if known is EventKind.TRIMMED and len(offsets) != 1:
+        raise RecordError(f"the value of an {EVENT} {known} is not one offset")
     return Event(offset, client_id, known, offsets)

@@ -347,7 +347,7 @@ def _deletions(changes: ClientChanges) -> list[Any]:
 def _arguments(client_id: str, changes: ClientChanges) -> list[Any]:
     arguments: list[Any] = [client_id, stored_headers.shared_marker(client_id) or _NONE]
     arguments += *changes.settlement.dropped, *changes.settlement.loaded, changes.settlement.released
-    arguments += int(changes.counts_cleared), *_deletions(changes)
+    arguments += changes.trim_below, int(changes.counts_cleared), *_deletions(changes)
     arguments += len(changes.received), *changes.received, len(changes.added)
     for offset, message in changes.added.items():
         arguments += (

@@ -115,8 +115,7 @@ class SqlStore(Store):
                     of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
                     connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped))
                 discarded = self._write_changes(connection, partition, batch.clients)
-                grown = (client_id for client_id, changes in batch.clients.items() if changes.added)
-                expired = limit.trim(grown, int(self._clock() * 1000))
+                expired = limit.trim(batch.clients, int(self._clock() * 1000))
         except exc.IntegrityError as error:
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error

@@ -6,7 +6,7 @@ statement can make PostgreSQL scan the whole table (measured: 49 s for one batch
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from sqlalchemy import (
@@ -43,6 +43,11 @@ def overflow_of(row: Row[Any]) -> Overflow:
     return Overflow(row.first_offset, row.last_offset, row.total, row.unsettled, row.shared_from)
 
 
+def _client(client_id: str) -> dict[str, Any]:
+    """The parameters of a statement for one client."""
+    return {"client": client_id, "long": long_client_id(client_id), "marker": shared_marker(client_id)}
+
+
 class QueueLimit:
     """For one batch, in its transaction: `settle` before the batch's changes are written, and `trim` afterwards."""
 
@@ -76,11 +81,13 @@ class QueueLimit:
             self._connection.execute(update(OVERFLOWS).where(self._of_client(OVERFLOWS)), changed)
         return dropped
 
-    def trim(self, grown: Iterable[str], now_ms: int) -> int:
-        """Shorten these clients' queues to the limit. Returns how many expired messages that has deleted."""
-        clients = [
-            {"client": one, "long": long_client_id(one), "marker": shared_marker(one)} for one in grown
-        ]
+    def trim(self, changes: Mapping[str, ClientChanges], now_ms: int) -> int:
+        """Shorten the changed queues to the limit. Returns how many expired messages that has deleted."""
+        if skipped := [
+            _client(name) | {"below": one.trim_below} for name, one in changes.items() if one.trim_below
+        ]:
+            self._move_to_overflow(MESSAGES.c.log_offset < bindparam("below"), skipped)
+        clients = [_client(name) for name, one in changes.items() if one.added]
         if not clients:
             return 0
         expired = 0
@@ -151,7 +158,7 @@ class QueueLimit:
 
     def _delete(self, is_excess: ColumnElement[bool], clients: list[dict[str, Any]]) -> int:
         statement = delete(MESSAGES).where(self._of_client(MESSAGES), is_excess)
-        return self._connection.execute(statement, [{"client": one["client"]} for one in clients]).rowcount
+        return self._connection.execute(statement, clients).rowcount
 
     def _is_old_excess(self) -> ColumnElement[bool]:
         own = MESSAGES.alias()

@@ -15,7 +15,7 @@
 --       now (ms), TTL of keys (ms), limit of messages, the time before which an expiry is soon (ms),
 --       whether any message is added (1 or 0);
 --       then for each client: its id, what marks a shared message's headers ('-' for nothing), the five numbers of
---       its `Settlement`, whether to count what is cleared (1 or 0), cleared ('-' for none),
+--       its `Settlement`, `trim_below`, whether to count what is cleared (1 or 0), cleared ('-' for none),
 --       and three counted lists: deleted, received, added, where
 --       an added message takes four values: offset, expiry (ms, '-' for none), headers, value;
 --       then (client id, line) for each line of seen.
@@ -158,6 +158,20 @@ local function add_to_overflow(queue, entries)
   store_overflow(queue)
 end
 
+-- Moves a stream's first entries to the overflow.
+local function trim_oldest(queue, messages, expiries, oldest)
+  if #oldest == 0 then
+    return
+  end
+  if call('EXISTS', expiries) == 1 then
+    for _, entry in ipairs(oldest) do
+      call('ZREM', expiries, entry[1])
+    end
+  end
+  add_to_overflow(queue, oldest)
+  call('XTRIM', messages, 'MINID', string.sub(oldest[#oldest][1], 1, -2) .. '2') -- an id ends in "-1"
+end
+
 -- Enforces the limit. The work is proportional to the excess.
 local function trim(queue, messages, expiries)
   local excess = call('XLEN', messages) - limit
@@ -177,17 +191,9 @@ local function trim(queue, messages, expiries)
     end
     call('ZREMRANGEBYRANK', expiries, 0, #first / 2 - 1)
   end
-  if excess <= 0 then
-    return
+  if excess > 0 then
+    trim_oldest(queue, messages, expiries, call('XRANGE', messages, '-', '+', 'COUNT', excess))
   end
-  local oldest = call('XRANGE', messages, '-', '+', 'COUNT', excess)
-  if call('EXISTS', expiries) == 1 then
-    for _, entry in ipairs(oldest) do
-      call('ZREM', expiries, entry[1])
-    end
-  end
-  add_to_overflow(queue, oldest)
-  call('XTRIM', messages, 'MAXLEN', limit)
 end
 
 -- The session's owner returns the shared messages of an overflow to their groups.
@@ -210,7 +216,7 @@ for key = 5, #KEYS, 4 do
   local queue = {overflow_key = KEYS[key + 3], finished = 0}
   queue.id, queue.shared_marker = take(), take()
   queue.dropped, queue.loaded, queue.released = take_mark(), take_mark(), tonumber(take())
-  local counts_cleared, cleared, kept = take() == '1', take(), {}
+  local trim_below, counts_cleared, cleared, kept = take(), take() == '1', take(), {}
   load_overflow(queue)
   local expires = call('EXISTS', expiries) == 1
   for _ = 1, tonumber(take()) do
@@ -256,6 +262,9 @@ for key = 5, #KEYS, 4 do
   end
   if is_retry then
     remove_leftovers(messages, received, expiries, kept)
+  end
+  if trim_below ~= '0' then
+    trim_oldest(queue, messages, expiries, call('XRANGE', messages, '-', trim_below .. '-0'))
   end
   if added > 0 then
     trim(queue, messages, expiries)

@@ -32,6 +32,9 @@ def fold_backlog(
     for record in (*records, *later):
         if isinstance(record, Message):
             backlog.add(record.offset, record)
+        elif record.kind is EventKind.TRIMMED:
+            [below] = record.offsets
+            backlog.acked([at for at, one in backlog.pending.items() if at < below and not is_shared(one)])
         else:
             backlog.apply(record)
     return backlog

@@ -113,7 +113,8 @@ class BacklogLoader:
             lost = (at for at in trimmed if at not in backlog.pending and at not in backlog.received_offsets)
             released = list(islice(lost, attachment.most_unknown or None))
             backlog.received(released)
-            self._overflows.loaded(attachment.client_id, None if shares else overflow, released)
+            first = min(overflow.last + 1, next(iter(backlog.pending), end))
+            self._overflows.loaded(attachment.client_id, first, None if shares else overflow, released)
         attachment.loaded(backlog, end, deduplication, shares)
         self._loaded(attachment)
 

@@ -57,8 +57,16 @@ class Overflows:
         if self._task is not None:
             self._task.cancel()
 
-    def loaded(self, client_id: str, dropped: Overflow | None, released: Sequence[int]) -> None:
-        """A connection begins without the messages of an overflow, and sends only PUBREL for the `released` ones."""
+    def loaded(self, client_id: str, first: int, dropped: Overflow | None, released: Sequence[int]) -> None:
+        """A connection begins without the messages of an overflow.
+
+        Args:
+            client_id: Its client.
+            first: The queue has no message below this offset.
+            dropped: The overflow, unless it has shared messages, which the connection gets from the log.
+            released: The trimmed messages for which it sends only PUBREL.
+        """
+        self._write(client_id, EventKind.TRIMMED, [first])
         if dropped is not None:
             self._write(client_id, EventKind.DROPPED, (*dropped.mark, len(released)))
         if released:

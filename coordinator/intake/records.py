@@ -143,8 +143,10 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
             author = node if value is None else subscription_record.decode(key, value).node
         case Log.ACKNOWLEDGEMENTS | Log.DISCARDS:
             found = persisted_record.decode(0, key, value, headers)
-            kinds = persisted_record.EventKind.ACKED, persisted_record.EventKind.RECEIVED
-            if not isinstance(found, persisted_record.Event) or found.kind not in kinds:
+            if (
+                not isinstance(found, persisted_record.Event)
+                or found.kind not in persisted_record.ACKNOWLEDGEMENTS
+            ):
                 raise RecordError("not an acknowledgement")
         case Log.RETURNED_SHARES:
             decode_route(headers)

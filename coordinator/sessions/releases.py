@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 from contracts import publish_record
-from contracts.persisted_record import Event, EventKind, Message
+from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from contracts.session_event import DEVICE
 from contracts.shared_record import is_group
 from coordinator.forwarding.backlogs import Backlogs
@@ -92,7 +92,7 @@ def stranded(
                 unfinished[record.offset] = record
         elif record.kind is EventKind.CLEARED:
             cleared = record.offset
-        elif record.kind is not EventKind.DROPPED:
+        elif record.kind in ACKNOWLEDGEMENTS:
             for offset in record.offsets:
                 unfinished.pop(offset, None)
     return [one for one in unfinished.values() if one.offset < cleared or not has_queue]

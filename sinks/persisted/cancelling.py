@@ -13,7 +13,7 @@ import numpy as np
 import pyarrow as pa  # type: ignore[import-untyped]
 
 from contracts.persisted_log import PartitionFold, Repeats
-from contracts.persisted_record import Event, EventKind, Message
+from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, Message
 from contracts.retained_record import is_copy
 from sinks.persisted.columns import Flags, Mentions, Messages, Numbers, read_columns
 from sinks.persisted.records import Skipped, read_records
@@ -64,7 +64,7 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
 
 
 def _has_mentions(record: Message | Event | Skipped) -> TypeGuard[Event]:
-    return isinstance(record, Event) and record.kind in (EventKind.ACKED, EventKind.RECEIVED)
+    return isinstance(record, Event) and record.kind in ACKNOWLEDGEMENTS
 
 
 def _everything(rows: pa.RecordBatch) -> Remainder:

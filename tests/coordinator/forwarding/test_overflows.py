@@ -141,6 +141,30 @@ async def test_an_open_exchange_is_released_although_its_message_is_dropped(clie
     assert await client.dropped() == lost == 30 - len(client.acknowledged)
 
 
+@pytest.mark.parametrize("has_shares", [False, True])
+@pytest.mark.parametrize("is_rewritten", [False, True])
+async def test_skipped_messages_do_not_return_when_the_store_is_rolled_back(
+    client, server, is_rewritten, has_shares
+):
+    """The sink then reads them with the acknowledgements of the others, so they fit into the queue."""
+    client.dispatch(2 * has_shares)
+    client.publish(2 * LIMIT)
+    client.world.sink()
+    await client.connect()
+    await client.drain()
+    await client.leave()
+    client.world.store.close()
+    client.world.store = open_store(**server.fresh(), limits=Limits(LIMIT))
+    client.world.move_partition()
+    if is_rewritten:
+        client.world.sink()
+    await client.connect()
+    await client.drain()
+    await client.leave()
+    assert list(client.acknowledged.elements()) == client.shared + client.plain[LIMIT:]
+    assert await client.dropped() == LIMIT
+
+
 async def test_a_new_session_gets_nothing_of_the_previous_ones_overflow(client):
     client.dispatch(20)
     client.world.sink()
