@@ -187,7 +187,7 @@ class ConnectQueue:
     def _answered(self, connect: _Connect, now: float) -> None:
         """The CONNECT is over, so the client's next one may follow."""
         if connect.stage is _Stage.CONNECTING:
-            self.limit.finished(self._places[connect], now)
+            self.limit.finished(self._places[connect], now, has_left=_has_left(connect.connection))
         if connect.client_id:
             connects = self._by_client[connect.client_id]
             connects.remove(connect)

@@ -4,7 +4,7 @@ A few connects at a time take the *base* time, which is mostly round trips to Ka
 of them share those round trips and cost less each, until the node or the session owners are busy; from then on they
 only take longer. So the limit is scaled to keep a connect somewhat above the base time. Many edges that overload one
 coordinator all see its delay, and all back off. The limit also falls if connects delay the event loop, because each
-message of a connected client needs several of its iterations.
+message of a connected client needs several of its iterations, and if clients leave before their CONNACK.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ _QUEUEING = 0.4  # seconds that a connect may take beyond the base time; connect
 # Fewer connects than this make small batches, whose overhead is most of their time. Lowering the limit would not
 # shorten it, and only lower the rate. So they may take longer.
 _SMALL_LIMIT, _QUEUEING_IF_SMALL = 64, 1.0
+# The queueing shrinks while more than this share of the clients leave before their CONNACK, and recovers otherwise.
+_LEAVING_SHARE, _LEAST_TOLERANCE = 0.1, 0.1
 _LOOP_DELAY = 0.1  # seconds; the longest in a round
 _BASE_FACTOR = 1.5  # the base time varies, and a distant Kafka needs room to raise the limit quickly
 # More is taken for other nodes' load. Without this bound, nodes would keep outbidding each other.
@@ -42,15 +44,18 @@ class ConnectLimit:
         self._round_trip = round_trip
         self.value = INITIAL
         self._base = 0.0
+        self._tolerance = 1.0
+        """The part of the queueing that the clients have the patience for."""
         self._samples: list[float] = []
-        self._peak = 0
+        self._peak = self._left = 0
         self._loop_delay = 0.0
         self._round_began_at = self._active_at = 0.0
 
     @property
     def target(self) -> float:
         """Seconds that the median connect should take."""
-        return _BASE_FACTOR * self._base + (_QUEUEING if self.value > _SMALL_LIMIT else _QUEUEING_IF_SMALL)
+        queueing = _QUEUEING if self.value > _SMALL_LIMIT else _QUEUEING_IF_SMALL
+        return _BASE_FACTOR * self._base + self._tolerance * queueing
 
     @property
     def longest_hold(self) -> float:
@@ -61,16 +66,20 @@ class ConnectLimit:
         """A connect has begun; `in_progress` includes it."""
         if in_progress == 1 and now - self._active_at > _QUIET:
             self._base = max(self._base, self._round_trip.limit(0, _FEWEST_ROUND_TRIPS))
+            self._tolerance = 1.0
             self._begin_round(INITIAL, now)
         self._peak, self._active_at = max(self._peak, in_progress), now
 
-    def finished(self, began_at: float, now: float) -> None:
-        """A connect has been answered, or is stuck."""
+    def finished(self, began_at: float, now: float, *, has_left: bool) -> None:
+        """A connect has been answered, or is stuck. `has_left` if its client no longer waits for the answer."""
         self._active_at = now
         if began_at < self._round_began_at:
             return
         self._samples.append(now - began_at)
+        self._left += has_left
         if len(self._samples) >= self.value // 2 or now - self._round_began_at >= _ROUND:
+            change = max(1 + _LEAVING_SHARE - self._left / len(self._samples), 1 / _LARGEST_STEP)
+            self._tolerance = min(max(self._tolerance * change, _LEAST_TOLERANCE), 1.0)
             self._begin_round(self._next_value(median(self._samples)), now)
 
     def loop_delayed(self, seconds: float) -> None:
@@ -89,4 +98,4 @@ class ConnectLimit:
 
     def _begin_round(self, value: int, now: float) -> None:
         self.value, self._round_began_at = value, now
-        self._samples, self._peak, self._loop_delay = [], 0, 0.0
+        self._samples, self._peak, self._left, self._loop_delay = [], 0, 0, 0.0

@@ -14,8 +14,11 @@ from typing import Generic, TypeVar
 
 Item = TypeVar("Item")
 
-RECENT_SECONDS = 1.0
-"""How long a client counts as recent. Impatient ones wait 5 s for everything."""
+RECENT_SECONDS = 0.25
+"""How long a client counts as recent. In an overload, everybody who is served has waited this long.
+
+It gives the packets that follow a CONNECT the time to arrive, before newer sockets can pass it (I15).
+"""
 OLDEST_SHARE = 32
 """One turn in so many goes to the oldest client. It is often wasted, because that one is about to leave."""
 BRIEF_SECONDS = 0.1

@@ -15,8 +15,8 @@ def new_limit(round_trip=0.002):
     return ConnectLimit(kafka)
 
 
-def storm(limits, *, delay, per_second, seconds, began_at=100.0):
-    """Clients always wait at each limit. Returns the rate and the median duration of the last third."""
+def storm(limits, *, delay, per_second, seconds, began_at=100.0, patience=float("inf")):
+    """Clients always wait at each limit. Returns the rate and the median duration of those served in the last third."""
     now = free_at = began_at
     running, in_progress, durations = [], [0] * len(limits), []
     while now < began_at + seconds:
@@ -28,10 +28,11 @@ def storm(limits, *, delay, per_second, seconds, began_at=100.0):
                 heapq.heappush(running, (free_at + delay, now, node))
         now, started_at, node = heapq.heappop(running)
         in_progress[node] -= 1
-        limits[node].finished(started_at, now)
-        if now > began_at + seconds * 2 / 3:
+        has_left = now - started_at > patience
+        limits[node].finished(started_at, now, has_left=has_left)
+        if now > began_at + seconds * 2 / 3 and not has_left:
             durations.append(now - started_at)
-    return len(durations) / (seconds / 3), median(durations)
+    return len(durations) / (seconds / 3), median(durations or [0])
 
 
 @pytest.mark.parametrize(
@@ -51,6 +52,14 @@ def test_it_reaches_the_best_rate_without_a_long_queue(delay, per_second, second
     assert duration < 2 * delay + 1
 
 
+@pytest.mark.parametrize(
+    ("delay", "per_second", "patience"), [(0.1, 40, 0.8), (0.3, 20, 1.0), (0.02, 1_000, 0.3)]
+)
+def test_clients_that_leave_before_their_connack_shorten_the_queue(delay, per_second, patience):
+    rate, _ = storm([new_limit()], delay=delay, per_second=per_second, seconds=180, patience=patience)
+    assert rate > 0.75 * per_second
+
+
 def test_many_edges_share_one_coordinator():
     rate, duration = storm([new_limit() for _ in range(20)], delay=0.1, per_second=500, seconds=120)
     assert rate > 450
@@ -59,7 +68,7 @@ def test_many_edges_share_one_coordinator():
 
 def test_it_recovers_from_an_outage():
     limit = new_limit()
-    storm([limit], delay=20, per_second=500, seconds=200)
+    storm([limit], delay=20, per_second=500, seconds=200, patience=10)
     rate, duration = storm([limit], delay=0.02, per_second=500, seconds=15, began_at=330)
     assert rate > 450
     assert duration < 1
@@ -80,7 +89,7 @@ def test_a_delayed_event_loop_lowers_the_limit_but_not_to_nothing():
     for now in range(105, 115):
         limit.began(limit.value, now)
         limit.loop_delayed(0.5)
-        limit.finished(now, now + 0.02)
+        limit.finished(now, now + 0.02, has_left=False)
         values.append(limit.value)
     assert values == sorted(values, reverse=True)
     assert INITIAL < values[-1] < 100
