@@ -21,6 +21,7 @@ SEQUENCES = (
         "tests/bench/chaos/test_run.py",
         "tests/slow_kafka/",
         "tests/cluster/",
+        "tests/storm/",
     ),
     ("tests/library/test_platforms.py",),
     # A worker's Spark sessions share one JVM, which warms up once.
