@@ -49,6 +49,8 @@ def logs(draw: st.DrawFn) -> list[Record]:
             )
             if kind is EventKind.DROPPED:
                 named = [earlier[-1], len(earlier)]
+            elif kind is EventKind.TRIMMED:
+                named = earlier[-1:]
             records.append(Event(offset, client_id, kind, tuple(named)))
     return records
 
