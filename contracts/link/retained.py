@@ -28,6 +28,8 @@ class RetainedFilter(msgspec.Struct, frozen=True, array_like=True):
     no_local: bool = False
     created_at: tuple[_Index, int] | None = None
     """The partition and offset of a new subscription in its log; None if it existed before."""
+    topic: _Text | None = None
+    """If set, only this one of the filter's topics is wanted."""
 
 
 class RetainedCopy(msgspec.Struct, frozen=True, array_like=True):

@@ -23,7 +23,7 @@ class RetainedCursor:
         """`queued` selects the copies for a persistent session's log, instead of those for pages."""
         self._query, self._snapshot, self._queued = query, snapshot, queued
         filters = [one for one in query.filters if not queued or (query.is_persistent and one.qos)]
-        self._walks = deque((one, _look_ahead(view.find(one.filter))) for one in filters)
+        self._walks = deque((one, _look_ahead(view.find(one.topic or one.filter))) for one in filters)
         self._head: tuple[RetainedFilter, Retained] | None = None
 
     @property

@@ -6,7 +6,7 @@ can overtake the other. No I/O; only the most recent topics are remembered, and 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
 
@@ -35,6 +35,8 @@ class _Sent:
     ahead: int = -1
     publisher: str = ""
     """As in `SentValue`."""
+    subscribes: int = 0
+    """How many repeated SUBSCRIBEs of this connection preceded `retained`."""
 
 
 class LastSent:
@@ -45,6 +47,18 @@ class LastSent:
             one.topic: _Sent(one.partition, one.live, dict(one.copies), one.at_ms, publisher=one.publisher)
             for one in stored
         }
+        self._subscribes = 0
+        self._repeated: dict[str, tuple[int, Callable[[str], None]]] = {}
+        """By filter, the number of its latest repeated SUBSCRIBE, and what to tell of an outdated copy."""
+
+    def subscribed_again(self, filter: str, on_outdated: Callable[[str], None]) -> None:
+        """Call back with each topic whose copy is older than a value that was sent before now."""
+        if self._sent:
+            self._subscribes += 1
+            self._repeated.pop(filter, None)
+            self._repeated[filter] = self._subscribes, on_outdated
+            if len(self._repeated) > _REMEMBERED:
+                del self._repeated[next(iter(self._repeated))]
 
     def stored(self) -> tuple[SentValue, ...]:
         """For the session's next connection: the latest values that fit."""
@@ -96,6 +110,7 @@ class LastSent:
             return True
         if retain:
             sent.retained, sent.at_ms = max(sent.retained, offset), epoch_ms()
+            sent.subscribes = self._subscribes
         return False
 
     def _is_copy_behind(self, message: Message, subscription: Subscription, publisher: str) -> bool:
@@ -105,6 +120,10 @@ class LastSent:
             return False  # a large read must not evict the topics that do race
         sent = self._entry(message.topic, copy.partition)
         if max(sent.retained, sent.floors.get(message.filter, -1)) > copy.offset:
+            if (repeated := self._repeated.get(message.filter)) and not copy.is_new:
+                number, on_outdated = repeated
+                if sent.subscribes < number:
+                    on_outdated(message.topic)
             return True
         if may_race:
             sent.floors[message.filter], sent.at_ms, sent.publisher = copy.offset, epoch_ms(), publisher

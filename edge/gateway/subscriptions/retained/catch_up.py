@@ -16,7 +16,8 @@ from contracts.link.retained import ReadRetained, RetainedMissed, Snapshot, filt
 from edge.gateway.subscriptions.retained.reading import FilterLookup
 
 _REMEMBERED = 20_000  # subscriptions, as at the coordinator
-_RACE_SECONDS = 120.0  # the longest that a publish is assumed to take from its barrier to the retained log
+RACE_SECONDS = 120.0
+"""The longest that a publish is assumed to take from its barrier to the retained log."""
 
 
 @dataclass(slots=True)
@@ -79,7 +80,7 @@ class CatchUp:
         self._read_again(watch)
 
     def _is_old(self, watch: Watch) -> bool:
-        return watch.first_read_at is not None and self._answered_at - watch.first_read_at > _RACE_SECONDS
+        return watch.first_read_at is not None and self._answered_at - watch.first_read_at > RACE_SECONDS
 
     def _pop(self, read_id: int) -> None:
         self._weight -= _weight(self._watches.pop(read_id).lookups)

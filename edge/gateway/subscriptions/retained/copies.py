@@ -17,6 +17,7 @@ from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.order import Decision, Kind
 from edge.gateway.subscriptions.retained.reading import Paging, Reading
+from edge.gateway.subscriptions.retained.successors import Successors
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.states import State
@@ -39,10 +40,11 @@ class Copies:
         local: LocalSubscriptions[Connection],
         counters: Counters,
         request_probe: Callable[[], None],
+        successors: Successors,
     ) -> None:
         self._connection, self._local, self._counters = connection, local, counters
         self._order, self._is_remote = paging.order, paging.link.is_remote
-        self._request_probe = request_probe
+        self._request_probe, self._successors = request_probe, successors
         self._loop = asyncio.get_running_loop()
         self._readings: deque[Reading] = deque()
         self._is_scheduled = self._awaits_downlink = False
@@ -132,6 +134,9 @@ class Copies:
             self._request_probe()
             return False
         if decision is Decision.SKIP:
+            is_answered = self._order.has_live_since(lookup.since, lookup.filter, copy.topic)
+            if reading.kind(lookup) is Kind.AGAIN and not is_answered:
+                self._successors.want(lookup, copy.topic)
             return True
         qos = min(copy.qos, subscription.qos)
         if connection.is_congested or (qos and not connection.core.has_room):

@@ -190,6 +190,11 @@ class LiveOrder(Generic[Subscriber]):
             return Decision.SEND
         return Decision.WAIT
 
+    def has_live_since(self, since: int, filter: str, topic: str) -> bool:
+        """Whether a live message with RETAIN has arrived after this time (`now`)."""
+        live = self._live.get((filter, topic))
+        return live is not None and live.tick > since
+
     def when_decided(self, partition: int, offset: int, ask: Callable[[], None]) -> None:
         """Call back once, later, when the message at this position has arrived or the downlink has passed it."""
         asking = self._asking.setdefault((partition, offset), [])

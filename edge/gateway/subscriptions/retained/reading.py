@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import count
 
 from msgspec.structs import replace
@@ -51,7 +52,9 @@ class FilterLookup:
     since: int
     """When live delivery began (`LiveOrder.now`)."""
     created_at: tuple[int, int] | None
+    topic: str | None = None
     """As in `RetainedFilter`."""
+    asked_at: float = field(default_factory=time.monotonic)
 
     def finish(self) -> None:
         """No more copies follow, so the live messages can."""

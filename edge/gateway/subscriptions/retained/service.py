@@ -31,6 +31,7 @@ from edge.gateway.subscriptions.retained.catch_up import CatchUp, Watch
 from edge.gateway.subscriptions.retained.copies import Copies
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading, release_held
+from edge.gateway.subscriptions.retained.successors import Successors
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.states import State
@@ -70,6 +71,7 @@ class RetainedDelivery:
         self._link, self._local, self._counters, self._request_probe = link, local, counters, request_probe
         self._paging = Paging(link, self.order)
         self._catch_up = CatchUp(link, self._read_again)
+        self._successors = Successors(self._read_successor)
         self._holders: WeakValueDictionary[tuple[Connection, str], Holder] = WeakValueDictionary()
         # A packet passes through these three in order.
         self._writing: dict[Connection, deque[PendingPacket]] = {}
@@ -98,10 +100,12 @@ class RetainedDelivery:
             position, wanted.filter, holder, self.order.now(), _UNKNOWN_POSITION if is_new else None
         )
         pending.lookups.append(lookup)
+        connection = pending.connection
         if is_new:
-            connection = pending.connection
             connection.held_messages = connection.held_messages or HeldMessages(connection.core.limits)
             connection.held_messages.begin(wanted.filter, lookup)
+        elif connection.last_sent is not None:
+            connection.last_sent.subscribed_again(wanted.filter, partial(self._successors.want, lookup))
         return lookup
 
     def asked(self, pending: PendingPacket, *, is_writing: bool = True) -> None:
@@ -166,6 +170,11 @@ class RetainedDelivery:
         elif previous.query.is_persistent:
             self._queue_missed(read_id, previous)
 
+    def _read_successor(self, lookup: FilterLookup) -> None:
+        if (connection := lookup.holder.connection) is not None and connection.core.state is State.CONNECTED:
+            self._read(PendingPacket(connection, [lookup], read_id=next(self._paging.read_ids)))
+            self._advance(connection)
+
     def _queue_missed(self, read_id: int, previous: Watch) -> None:
         """Read for a session whose connection has ended. Only the copies for its log count."""
 
@@ -202,7 +211,7 @@ class RetainedDelivery:
     def _filters(self, pending: PendingPacket) -> tuple[RetainedFilter, ...]:
         """Each counts as a SUBSCRIBE of its own [MQTT-3.8.4-5]."""
         return tuple(
-            RetainedFilter(index, lookup.filter, held.qos, held.no_local, lookup.created_at)
+            RetainedFilter(index, lookup.filter, held.qos, held.no_local, lookup.created_at, lookup.topic)
             for index, lookup in enumerate(pending.lookups)
             if lookup.holder.connection is not None
             and (held := self._local.holders(lookup.filter).get(pending.connection))
@@ -234,7 +243,7 @@ class RetainedDelivery:
             return
         if connection not in self._copies:
             self._copies[connection] = Copies(
-                connection, self._paging, self._local, self._counters, self._request_probe
+                connection, self._paging, self._local, self._counters, self._request_probe, self._successors
             )
         self._copies[connection].add(reading)
 

@@ -2,8 +2,11 @@
 
 import pytest
 
-from edge.gateway.subscriptions.retained import catch_up
+from contracts.persisted_record import decode
+from edge.gateway.matching.last_sent import LastSent
+from edge.gateway.subscriptions.retained import catch_up, successors
 from tests.coordinator.retained.fakes import settle
+from tests.edge.gateway.matching.test_last_sent import held, live
 from tests.edge.gateway.subscriptions.retained.harness import SUBSCRIBED_AT, Setting
 
 FAILED = 0x80
@@ -116,7 +119,7 @@ async def test_a_new_coordinator_finds_a_publish_without_a_route(here, is_before
 
 
 async def test_old_subscriptions_do_not_read_again_at_a_new_coordinator(here, monkeypatch):
-    monkeypatch.setattr(catch_up, "_RACE_SECONDS", 0)
+    monkeypatch.setattr(catch_up, "RACE_SECONDS", 0)
     await here.begin("old")
     await here.begin("recent")
     here.change_coordinator()
@@ -174,3 +177,56 @@ async def test_a_publish_without_a_route_is_queued_even_if_reported_before_the_s
     appender.acknowledge()
     await here.run()
     assert (appender.values, here.client.taken()) == ([b"5", b"6"], [])
+
+
+async def paused(here):
+    here.delivery._successors._read_all()
+    await here.run()
+
+
+@pytest.mark.parametrize("is_live_again", [False, True])
+async def test_a_repeated_subscribe_gets_a_value_that_was_delivered_before_it_was_retained(
+    here, monkeypatch, is_live_again
+):
+    monkeypatch.setattr(successors, "_PAUSE", 600)
+    here.retain("t/a", 1)
+    here.retain("t/b", 2)
+    here.order.reached(0, 3)
+    assert await here.subscribed("t/#") == [1, 2]
+    here.order.admit(0, 5, "t/#", "t/a", True, {})
+    assert await here.subscribed("t/#") == [2]
+    await paused(here)
+    if is_live_again:  # which answers the SUBSCRIBE
+        here.order.admit(0, 6, "t/#", "t/a", True, {})
+    here.retain("t/a", 5)
+    await paused(here)
+    await paused(here)
+    assert here.client.taken() == ([] if is_live_again else [5])
+    await paused(here)
+    assert (here.coordinator.barrier.held, here.client.taken()) == ([], [])
+
+
+async def test_so_does_a_persistent_session(here, monkeypatch):
+    def delivered():
+        appender = here.coordinator.appender
+        copies = [decode(0, b"c", value, headers) for _, value, headers in appender.appended]
+        appender.appended.clear()
+        appender.acknowledge()
+        filters = held("t/#")
+        return [int(one.value) for one in copies if not last_sent.is_behind(one, filters)]
+
+    monkeypatch.setattr(successors, "_PAUSE", 600)
+    here.retain("t/a", 1)
+    here.retain("t/b", 2)
+    await here.subscribed("t/#")
+    here.client.is_persistent, here.client.last_sent = True, (last_sent := LastSent())
+    assert not last_sent.is_behind(live(5, "t/a", "t/#"), held("t/#"), retain=True)
+    await here.begin("t/#")
+    assert delivered() == [2]
+    await paused(here)
+    assert delivered() == []
+    here.retain("t/a", 5)
+    await paused(here)
+    assert delivered() == [5]
+    await paused(here)
+    assert delivered() == []
