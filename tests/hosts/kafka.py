@@ -68,3 +68,10 @@ def wait_in_sync():
         return False
 
     wait_for("three Kafka brokers in sync", is_in_sync, 180, interval=1)
+
+
+def working_members(group):
+    """How many members of a consumer group have partitions."""
+    admin = AdminClient(CLIENT)
+    members = admin.describe_consumer_groups([group])[group].result().members
+    return sum(bool(member.assignment.topic_partitions) for member in members)

@@ -3,6 +3,7 @@
 import pytest
 
 from bench.chaos.history import GATEWAY, KAFKA, ROUTER, SINK, STORE
+from tests.hosts import kafka
 from tests.hosts.commands import wait_for
 from tests.hosts.host import Host
 from tests.hosts.logs import check_log
@@ -53,6 +54,8 @@ def test_a_lost_host(results, fault, host):
             traffic.timeline.announce(waits.report("during the loss"))
             host.boot()
             wait_ready(*RECIPE)
+        # A gateway that was cut off rejoins late, and its rebalance is part of the return.
+        wait_for("both dispatchers", lambda: kafka.working_members("sluicemq-shares") == len(GATEWAYS))
         waits.wait_flowing()
         traffic.timeline.announce(waits.report("during the return", RETURN_GOAL))
         assert set(waits.wills) - {"moving"} == ({"left"} if host in GATEWAYS else set())
