@@ -19,6 +19,7 @@ Compact = Callable[[Iterable[list[Message]]], list[Message]]
 """Reduces consecutive batches of one partition to the records that still matter (at least one), in offset order."""
 
 _WINDOW = 500_000  # records compacted at a time, which bounds memory when every key is distinct
+_SLICE = 250  # records taken per loop iteration, because a node may serve clients during a load
 
 
 class LogTail:
@@ -62,7 +63,9 @@ class LogTail:
                 for partition, end in ends.items():
                     batches = ranges.batches(self._topic, partition, self.positions[partition], end)
                     while records := await loop.run_in_executor(thread, self._compact, _window(batches)):
-                        self._take_records(records)
+                        for start in range(0, len(records), _SLICE):
+                            self._take_records(records[start : start + _SLICE])
+                            await asyncio.sleep(0)
                     self.positions[partition] = end
             except KafkaException as error:
                 raise KafkaNotReadyError(

@@ -224,6 +224,18 @@ async def test_loading_in_windows_skips_nothing(brokers, monkeypatch):
     assert {record.key(): record.value() for record in taken} == {b"a": b"2", b"b": None, b"c": b"3"}
 
 
+async def test_a_load_lets_the_event_loop_run_between_slices(brokers, monkeypatch):
+    monkeypatch.setattr("kafkaio.tail._SLICE", 2)
+    events = []
+
+    def take(records):
+        events.append(offsets_of(records))
+        asyncio.get_running_loop().call_soon(events.append, "other work")
+
+    await LogTail(SharedReader(brokers.bootstrap, "state", STATE_SETTINGS), "t", {0: 0, 1: 0}, take).load()
+    assert events == [[2, 3], "other work", [4], "other work"]
+
+
 async def test_a_tail_beyond_the_end_of_its_log_fails(brokers, thread_errors):
     tail = LogTail(
         SharedReader(brokers.bootstrap, "state", STATE_SETTINGS), "t", {0: 9, 1: 0}, lambda _: None
