@@ -8,7 +8,7 @@ gateways may append here in a different order than they published.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from contracts import publish_record
 from contracts.publish_record import PublishRecord
@@ -85,7 +85,7 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
         RecordError: It is malformed.
     """
     last = (headers or ())[-2:]
-    if tuple(name for name, _ in last) != (SUBSCRIPTIONS_READ, h.ID):
+    if len(last) < 2 or (last[0][0], last[1][0]) != (SUBSCRIPTIONS_READ, h.ID):
         raise RecordError(f"a retained record ends with the headers {SUBSCRIPTIONS_READ} and {h.ID}")
     (_, read), (_, id) = last
     record = publish_record.decode(key, value, headers)
@@ -96,7 +96,8 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
     partition, offset = decode_id(id)
     if not (0 <= partition < 1 << 31 and 0 <= offset < 1 << 63):
         raise RecordError(f"header {h.ID} is {id!r}: expected a Kafka partition and offset")
-    return RetainedRecord(replace(record, retain=True), partition, offset, _offsets(read))
+    record.retain = True
+    return RetainedRecord(record, partition, offset, _offsets(read))
 
 
 def is_copy(source_partition: int) -> bool:
@@ -136,7 +137,7 @@ def decode_copy(source_partition: int, source_offset: int, headers: RecordHeader
 
 def _offsets(text: bytes | None) -> tuple[int, ...]:
     try:
-        return tuple(int(one) for one in _parts(text))
+        return tuple(map(int, _parts(text)))
     except ValueError:
         raise RecordError(f"header {SUBSCRIPTIONS_READ} is {text!r}: expected <offset>,<offset>…") from None
 

@@ -153,7 +153,7 @@ class RetainedView:
             published_at = min(message.properties.published_at_ms or now_ms, now_ms)
             expires_at = published_at + expiry * 1_000
         # Many messages share a publisher and a node.
-        message = replace(message, client_id=sys.intern(message.client_id), node=sys.intern(message.node))
+        message.client_id, message.node = sys.intern(message.client_id), sys.intern(message.node)
         self._forget(record.topic)
         if record.subscriptions_read != self._last_read:  # consecutive records share one tuple
             self._last_read = record.subscriptions_read
