@@ -13,6 +13,7 @@ A tombstone deletes the entry.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
@@ -43,6 +44,9 @@ _WILL = SEPARATOR + "will:"
 _RETURN = SEPARATOR + "return:"
 _PRESENCE = SEPARATOR + "presence:"
 _NO_WILL = Will("", b"")
+_COMMON_FIELDS = ("state", "node", "boot", "client_type")  # many sessions share each value
+_INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
+_MALFORMED = "a session record's value is not a JSON object of the documented form"
 
 
 class Part(Enum):
@@ -263,6 +267,8 @@ def decode(
         fields: dict[str, Any] = json_text.load(value)
         if part is None:
             pending = fields.pop("pending", None)
+            for name in _COMMON_FIELDS:
+                fields[name] = sys.intern(fields[name])
             session = from_fields(SessionRecord, fields)
             return (
                 session
@@ -275,8 +281,16 @@ def decode(
                 raise RecordError("the record of a will has no will in its headers")
             return replace(from_fields(StoredWill, fields), will=will)
         return from_fields(_RECORD_TYPES[type(part)], fields)
-    except (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        raise RecordError("a session record's value is not a JSON object of the documented form") from None
+    except _INVALID:
+        raise RecordError(_MALFORMED) from None
+
+
+def decode_subscription(value: bytes) -> Subscription:
+    """Decode the value of a subscription's record; raises `RecordError`."""
+    try:
+        return from_fields(Subscription, json_text.load(value))
+    except _INVALID:
+        raise RecordError(_MALFORMED) from None
 
 
 KeptWill = StoredWill

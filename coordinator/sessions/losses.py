@@ -42,7 +42,8 @@ class Loss:
         self._connections = ownership.connections(process)
         if is_partial:
             contested = {session.connection for session in ownership.contested.values()}
-            self._connections = {one: self._connections[one] for one in self._connections if one in contested}
+            for connection in self._connections.keys() - contested:
+                del self._connections[connection]
         self._unnotified = list(self._connections)
 
     @property
@@ -61,7 +62,7 @@ class Loss:
         if self.end is None or position < self.end:
             return []
         effects = self._ownership.lose(self.process, now_ms, only=self._connections)
-        self.is_complete = self._connections.keys().isdisjoint(self._ownership.connections(self.process))
+        self.is_complete = not self._connections
         return effects
 
 

@@ -17,7 +17,8 @@ It does no I/O and reads no clock, so a new owner continues exactly from the las
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -101,6 +102,7 @@ from coordinator.sessions.presence import Presence
 from coordinator.sessions.quotas import Quotas, is_counted_application
 from coordinator.sessions.removals import Leftovers, Removals
 from coordinator.sessions.returns.state import ShareReturns
+from coordinator.sessions.subscriptions import SessionSubscriptions
 from coordinator.sessions.wills import StoredWills
 
 QUOTA_EXCEEDED = 0x97
@@ -135,7 +137,7 @@ class Ownership:
         self._quotas = quotas
         self._applications = 0
         self._sessions: dict[str, SessionRecord] = {}
-        self._subscriptions: dict[str, dict[str, Subscription]] = {}
+        self._subscriptions = SessionSubscriptions()
         self._inbound: dict[str, dict[int, InboundExchange]] = {}
         self._held: dict[Process, set[str]] = {}
         """Client ids by the incarnation that has their connection or their delayed will."""
@@ -150,7 +152,7 @@ class Ownership:
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
         self._leftovers = Leftovers(removal_delay_ms)
-        self.returns = ShareReturns(self._sessions, self._subscriptions, self._progress, self._store)
+        self.returns = ShareReturns(self._sessions, self._subscriptions.decoded, self._progress, self._store)
         """What has to return to share groups."""
 
     def __len__(self) -> int:
@@ -166,7 +168,7 @@ class Ownership:
     def restore(self, client_id: str, part: KeyPart, record: SessionRecord | SessionPart | None) -> None:
         """Take a record of `tbmq.client.session`, in the log's order, before anything is applied."""
         if isinstance(record, Subscription):
-            self._subscriptions.setdefault(client_id, {})[record.filter] = record
+            self._subscriptions.decoded.setdefault(client_id, {})[record.filter] = record
             if is_group(record.filter):
                 self.returns.changed(client_id)
         elif isinstance(part, ReturnPart):
@@ -188,9 +190,13 @@ class Ownership:
         elif part is Part.PROGRESS:
             self._progress.pop(client_id, None)
         elif isinstance(part, str):
-            self._subscriptions.get(client_id, {}).pop(part, None)
+            self._subscriptions.decoded.get(client_id, {}).pop(part, None)
         elif isinstance(part, int):
             self._inbound.get(client_id, {}).pop(part, None)
+
+    def restore_encoded(self, client_id: str, value: bytes) -> None:
+        """In place of `restore`, take the last record of an unshared subscription. It is decoded when it is used."""
+        self._subscriptions.restore_encoded(client_id, value)
 
     def session(self, client_id: str) -> SessionRecord | None:
         """A client's current session."""
@@ -198,7 +204,7 @@ class Ownership:
 
     def subscriptions(self, client_id: str) -> tuple[Subscription, ...]:
         """The subscriptions of a session that outlives its connection."""
-        return tuple(self._subscriptions.get(client_id, {}).values())
+        return tuple(self._subscriptions.of(client_id).values())
 
     def inbound(self, client_id: str) -> tuple[InboundExchange, ...]:
         """Its QoS 2 exchanges that are not released yet."""
@@ -286,7 +292,7 @@ class Ownership:
         if self._is_of_session(client_id, event.connection):
             if event.history is not None:
                 yield self._store(client_id, replace(self._sessions[client_id], history=event.history))
-            held = self._subscriptions.setdefault(client_id, {})
+            held = self._subscriptions.to_change(client_id)
             for subscription in event.subscriptions:
                 before, held[subscription.filter] = held.get(subscription.filter), subscription
                 yield from self.returns.replaced(client_id, before)
@@ -294,7 +300,7 @@ class Ownership:
 
     def _unsubscribed(self, client_id: str, event: Unsubscribed, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
-            held = self._subscriptions.get(client_id, {})
+            held = self._subscriptions.of(client_id)
             for filter in event.filters:
                 if (before := held.pop(filter, None)) is not None:
                     yield from self.returns.replaced(client_id, before)
@@ -346,7 +352,7 @@ class Ownership:
             )
             yield Answer(session.node, client_id, wanted)  # whose gateway replies
         elif event.action == CHANGE:
-            held = self._subscriptions.setdefault(client_id, {})
+            held = self._subscriptions.to_change(client_id)
             earlier = list(held.values())
             yield from changed(client_id, session, held, event)
             for before in earlier:
@@ -365,7 +371,7 @@ class Ownership:
 
     def repair(self, client_id: str, filter: str) -> list[Effect]:
         """Undo a tombstone in the subscription log if an offline session still has that subscription."""
-        held = self._subscriptions.get(client_id, {}).get(filter)
+        held = self._subscriptions.of(client_id).get(filter)
         session = self._sessions.get(client_id)
         return restored(client_id, session, held) if held and session else []
 
@@ -424,35 +430,36 @@ class Ownership:
         """By client id, the sessions that a pending connection waits for."""
         return {client_id: self._sessions[client_id] for client_id in self._waiting}
 
-    def connections(self, process: Process) -> dict[str, str]:
+    def connections(self, process: Process) -> OrderedDict[str, str]:
         """By connection id, the clients for which an incarnation holds or awaits a session."""
-        held = {self._sessions[client_id].connection: client_id for client_id in self._held.get(process, ())}
-        waiting = self._pending_of(self._waiting)
-        return held | {
-            one.connection: client_id for client_id, one in waiting if (one.node, one.boot) == process
-        }
+        held = sorted(self._held.get(process, ()))
+        found = OrderedDict((self._sessions[client_id].connection, client_id) for client_id in held)
+        for client_id, pending in self._pending_of(self._waiting):
+            if (pending.node, pending.boot) == process:
+                found[pending.connection] = client_id
+        return found
 
     def lose(
-        self, process: Process, now_ms: int, most: int = 1_000, only: Container[str] | None = None
+        self, process: Process, now_ms: int, most: int = 1_000, only: OrderedDict[str, str] | None = None
     ) -> list[Effect]:
         """Drop a lost node's pending connections, and release up to `most` of its sessions.
 
-        This is the last step of a `Loss`, which names the connections that it has fenced in `only`.
+        This is the last step of a `Loss`, which names the `connections` that it has fenced in `only`. Those that are
+        done are removed there, so each call costs only its own share.
         """
         lost = self.connections(process) if only is None else only
         effects: list[Effect] = []
         for client_id, pending in list(self._pending_of(self._waiting)):
-            if pending.connection in lost:
+            if lost.pop(pending.connection, None) is not None:
                 effects.append(self._store(client_id, replace(self._sessions[client_id], pending=None)))
                 effects += self._wills.drop(client_id, pending.connection)
         room = MOST_WILL_BYTES
-        held = (one for one in self._held.get(process, ()) if self._sessions[one].connection in lost)
-        for client_id in heapq.nsmallest(most, held):
-            if room <= 0 or len(effects) >= MOST_EFFECTS:
-                break
-            released = list(self._release_lost(client_id, now_ms))
-            effects += released
-            room -= _published_bytes(released)
+        while lost and most > 0 and room > 0 and len(effects) < MOST_EFFECTS:
+            connection, client_id = lost.popitem(last=False)
+            if client_id in self._held.get(process, ()) and self._is_of_session(client_id, connection):
+                released = list(self._release_lost(client_id, now_ms))
+                effects += released
+                most, room = most - 1, room - _published_bytes(released)
         return effects
 
     # steps
@@ -582,7 +589,7 @@ class Ownership:
             yield from self.presence.changed(client_id, session, presence_record.ENDED, reason, now_ms)
         yield from self.returns.application_ended(client_id, sent)
         shared = tuple(one for one in self.subscriptions(client_id) if is_group(one.filter))
-        for filter in self._subscriptions.pop(client_id, {}):
+        for filter in self._subscriptions.pop(client_id):
             yield Unsubscribe(client_id, filter)
             yield Store(subscription_key(client_id, filter), None)
         for packet_id in self._inbound.pop(client_id, {}):

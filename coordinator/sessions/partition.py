@@ -13,6 +13,7 @@ from contracts import removal_record, session_event, session_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
+from contracts.shared_record import is_group
 from contracts.subscription_record import SEPARATOR
 from coordinator.sessions.effects import Effect, without_superseded
 from coordinator.sessions.losses import Loss
@@ -115,6 +116,9 @@ class OwnedPartition:
         key, value = message.key(), message.value()
         try:
             client_id, part = session_record.decode_key(key)
+            if value is not None and isinstance(part, str) and not is_group(part):
+                self.ownership.restore_encoded(client_id, value)
+                return
             record = None if value is None else session_record.decode(key, value, record_headers(message))
         except RecordError as error:
             log.warning("Skipping session record %d:%s: %s", self.number, message.offset(), error)

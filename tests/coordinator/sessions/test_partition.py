@@ -4,6 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from contracts import session_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.session_event import (
@@ -17,7 +18,7 @@ from contracts.session_event import (
     Unsubscribed,
     encode,
 )
-from coordinator.sessions.effects import Answer, Disconnect, Subscribe, Unsubscribe
+from coordinator.sessions.effects import Answer, Disconnect, Store, Subscribe, Unsubscribe
 from coordinator.sessions.losses import Loss
 from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.partition import OwnedPartition
@@ -102,3 +103,49 @@ def test_a_withdrawn_connect_takes_nothing_over(owned):
     effects = decide(owned, ConnectRequested(*late, True, 0, 5, DEVICE, 0), ConnectionEnded(*late, None, 0))
     assert effects == [Answer("edge1", "id", Rejected("late", 0x88))]
     assert owned.ownership.session("id") == before
+
+
+def test_a_large_loss_lists_its_connections_once_and_spares_those_that_moved(owned, monkeypatch):
+    ownership = owned.ownership
+    for name in map(str, range(2_500)):
+        ownership.apply(name, ConnectRequested(*HOLDER, name, False, 60, 5, DEVICE, 0), 0)
+    loss = owned.losses[HOLDER] = Loss(HOLDER, 0, ownership)
+    monkeypatch.setattr(ownership, "connections", None)
+    decide(owned)
+    loss.end, released = 0, []
+    decide(
+        owned,
+        ConnectionEnded(*HOLDER, "c1", 60, 0),
+        ConnectRequested("gw2", "b", "c2", False, 60, 5, DEVICE, 0),
+    )
+    while owned.losses:
+        released.append(sum(isinstance(effect, Store) for effect in decide(owned)))
+    assert (released, ownership.processes) == ([1_000, 500], {("gw2", "b")})
+
+
+@pytest.mark.parametrize("use", ["resume", "repair", "unsubscribe", "expire"])
+def test_restored_subscriptions_are_decoded_when_their_session_is_used(use, caplog):
+    session = session_record.SessionRecord(session_record.OFFLINE, *HOLDER, "c1", 60, 5, DEVICE, 0)
+    plain, shared = {Subscription("a", 1), Subscription("b", 2, floors=(7,))}, Subscription("$share/g/a", 1)
+    values = {session_record.subscription_key("id", one.filter): one for one in (*plain, shared)}
+    values = {key: session_record.encode(one) for key, one in (values | {b"id": session}).items()}
+    values |= {b"id\0gone": None, b"id\0damaged": b'{"filter":\0}'}
+    stored = {KafkaTopics().sessions: [Message(key=key, value=value) for key, value in values.items()]}
+    takeover = Mock(
+        partition=0, latest=lambda topic: stored.get(topic, []), resume_offset=Mock(return_value=0)
+    )
+    owned = OwnedPartition(takeover, KafkaTopics(), ownership := Ownership())
+    assert ownership.returns.may_have_messages("id")
+    assert not caplog.text
+    if use == "resume":
+        *_, granted = decide(owned, ConnectRequested(*HOLDER, "c2", False, 60, 5, DEVICE, 0))
+        assert set(granted.answer.subscriptions) == {*plain, shared}
+    elif use == "repair":
+        assert ownership.repair("id", "a") == [Subscribe("id", "gw1", Subscription("a", 1))]
+    elif use == "unsubscribe":
+        decide(owned, Unsubscribed("gw1", "c1", ("a",)))
+        assert {one.filter for one in ownership.subscriptions("id")} == {"b", shared.filter}
+    else:
+        ended = {one.filter for one in ownership.expire(60_000) if isinstance(one, Unsubscribe)}
+        assert (ended, ownership.subscriptions("id")) == ({"a", "b", shared.filter}, ())
+    assert "Skipping a stored subscription of 'id'" in caplog.text
