@@ -6,6 +6,7 @@ partition is `kafka_topics.subscription_partition(filter)`.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import Any
 
@@ -21,6 +22,10 @@ APPLICATION_KIND = "app"
 """A persistent client whose QoS 1 and 2 messages are queued in its own Kafka topic."""
 CLAIMED, HELD = 0, 1
 """The `qos` of an exclusive filter's record: while it is claimed, and once the claim has won."""
+_PLAIN_DEVICE = re.compile(
+    rb'{"filter":"[^$"\\][^"\\]*","kind":"device","node":"([\w-]+)","qos":[12]'
+    rb'(?:,"(?:no_local|retain_as_published|retain_handling|subscription_id)":\w+)*}'
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +101,15 @@ def encode_value(record: SubscriptionRecord) -> bytes:
     if not record.online:
         value["online"] = False
     return json_text.encode(value)
+
+
+def node_of_plain_device(value: bytes) -> bytes | None:
+    """Without decoding, the node of a DEVICE's subscription at QoS 1 or 2 that is neither shared nor exclusive.
+
+    None for all others, and for any that is not spelled as usual.
+    """
+    found = _PLAIN_DEVICE.fullmatch(value)
+    return found[1] if found else None
 
 
 def decode(key: bytes | None, value: bytes) -> SubscriptionRecord:

@@ -120,6 +120,7 @@ class Coordinator:
         await asyncio.to_thread(self._settings.check_own, client_types or {})
         await asyncio.gather(asyncio.to_thread(self.context.topic_cache.start), self.subscriptions.load())
         await self._check_offsets(self.forwarding.used_offsets())
+        await self.publishing.fence_baseline()
         self.subscriptions.start()
         await self.sessions.claim_node_id()
 

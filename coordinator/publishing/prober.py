@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 
 from contracts import probe_record
-from contracts.probe_record import ProbeAnswer, encode_fence_headers
+from contracts.probe_record import ProbeAnswer
+from coordinator.publishing.route_pruner import RoutePruner
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
 from kafkaio.records import position_of
-from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka.errors import KafkaIOError, OffsetsRewoundError
 from telemetry.log_throttle import LogThrottle
 
@@ -22,53 +22,7 @@ log = logging.getLogger(__name__)
 
 _IDLE = 10  # intervals between probes while there is no route to prune
 _UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
-_PRUNED_AT_ONCE = 2_000  # routes of a partition per loop iteration: about 10 ms
 _WARN_SECONDS = 60.0  # between warnings while it stays down
-
-
-class RoutePruner:
-    """Prunes pending routes behind a fence, with at most one in flight (docs/adr/0002).
-
-    A silent router may resume at any time with an old table. So a route is dropped only after every partition of
-    `tbmq.msg.all` has a fence that stops tables without it. Every publish that lacks the route follows such a fence.
-    """
-
-    def __init__(self, topic: str, source_partitions: int, appender: Appender, routes: PendingRoutes) -> None:
-        self._topic, self._partitions = topic, source_partitions
-        self._appender, self._routes = appender, routes
-        self._is_busy = False
-
-    def request(self, versions: Sequence[int]) -> None:
-        """Try to prune the routes before these offsets of the subscription log. The caller retries."""
-        required = [self._routes.prunable(*entry) for entry in enumerate(versions)]
-        if self._is_busy or not any(required):
-            return
-        self._is_busy = True
-        reports: list[KafkaError | None] = []
-
-        def written(error: KafkaError | None, _record: Message) -> None:
-            reports.append(error)
-            if len(reports) < self._partitions:
-                return
-            if errors := [report for report in reports if report is not None]:
-                self._is_busy = False
-                log.warning(
-                    "Kafka rejected a fence; routes stay pending until a retry succeeds: %s", errors[0]
-                )
-            else:
-                self._prune(required)
-
-        headers = encode_fence_headers(required)
-        for partition in range(self._partitions):
-            self._appender.enqueue(self._topic, None, PROBE_KEY.encode(), headers, written, partition)
-
-    def _prune(self, versions: Sequence[int]) -> None:
-        for partition, version in enumerate(versions):
-            self._routes.prune(partition, version, _PRUNED_AT_ONCE)
-        if any(self._routes.prunable(*entry) for entry in enumerate(versions)):
-            asyncio.get_running_loop().call_soon(self._prune, versions)
-        else:
-            self._is_busy = False
 
 
 class Prober:
@@ -88,7 +42,7 @@ class Prober:
         self._topic, self._partitions, self._node = topic, source_partitions, node
         self._appender = appender
         self._routes = routes
-        self._pruning = RoutePruner(topic, source_partitions, appender, routes)
+        self.pruner = RoutePruner(topic, source_partitions, appender, routes)
         self._view = view
         self._interval = interval
         self._on_first_answer = on_first_answer
@@ -120,7 +74,7 @@ class Prober:
         if self._view.latency is not None:
             for listener in self._latency_listeners:
                 listener(self._view.latency)
-        self._pruning.request(self._view.versions)
+        self.pruner.request(self._view.versions)
         if self._view.completed == 1:
             self._on_first_answer()
 

@@ -25,6 +25,7 @@ from coordinator.publishing.router_view import RouterView
 from coordinator.retained.service import RetainedService
 from coordinator.services import Answer, Peer
 from coordinator.subscriptions.service import SubscriptionService
+from kafkaio import KafkaError
 from kafkaio.barrier import LogBarrier
 from kafkaio.batches import Batch, last_per_key
 from kafkaio.end_offsets import EndOffsets
@@ -32,6 +33,8 @@ from kafkaio.offsets import first_ends
 from kafkaio.records import record_headers
 from kafkaio.tail import LogTail
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, START_SECONDS
 from telemetry.announcements import announce
 
 
@@ -97,6 +100,24 @@ class PublishingService:
             self._delaying,
             self._retained_quota,
         )
+
+    async def fence_baseline(self) -> None:
+        """Make the router's table cover the routes that were not loaded. Await it before any publish.
+
+        Raises:
+            KafkaNotReadyError: Kafka does not accept the fence.
+        """
+        if not any(versions := self._subscriptions.baseline.versions):
+            return
+        context = self._context
+        done: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
+        self.probing.pruner.fence(versions, done.set_result)
+        await asyncio.wait([done], timeout=context.round_trip.limit(START_SECONDS, CONNECT_ROUND_TRIPS))
+        if (problem := done.result() if done.done() else "no answer") is not None:
+            raise KafkaNotReadyError(
+                f"Cannot write to every partition of {context.topics.publishes}: {problem}. "
+                f"Check its replicas in Kafka at {context.kafka}."
+            )
 
     def start(self) -> None:
         """Start reading probe answers; raises `KafkaNotReadyError`.

@@ -21,7 +21,7 @@ class Location(NamedTuple):
 class Locations:
     """A map from UTF-8 record keys to locations. The event loop changes it; any thread may call `get`.
 
-    It covers the whole cluster, so it avoids an object per entry, which would triple its size. Each hash bucket is
+    It can cover the whole cluster, so it avoids an object per entry, which would triple its size. Each hash bucket is
     one immutable string: `_END`, then for each entry the key, `_AT`, the checksum of the record's value, `_AT`, the
     location's number and `_END`.
     """

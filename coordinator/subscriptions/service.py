@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 from contracts.retained_record import subscriptions_header
 from coordinator.context import CoordinatorContext
+from coordinator.subscriptions.baseline import Baseline, read_baseline
 from coordinator.subscriptions.locations import Location
 from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.route_headers import RouteHeaders
@@ -28,7 +29,7 @@ class SubscriptionService:
     """Create it in the event loop; then `load` and `start` it."""
 
     def __init__(self, context: CoordinatorContext) -> None:
-        self._kafka, self._topic = context.kafka, context.topics.subscriptions
+        self._context, self._kafka, self._topic = context, context.kafka, context.topics.subscriptions
         self._state = SubscriptionState(context.counters)
         self.partitions = context.partitions[self._topic]
         self.pending, self.groups = self._state.pending, self._state.groups
@@ -40,8 +41,16 @@ class SubscriptionService:
             context.services, context.logs, self._state, self._barrier.enter
         )
 
+    @property
+    def baseline(self) -> Baseline:
+        """What `load` has left out. No message may be published before a fence for it."""
+        return self._state.baseline
+
     async def load(self) -> None:
         """Read the log up to its end; raises `KafkaNotReadyError`."""
+        self._state.baseline = await asyncio.to_thread(
+            read_baseline, self._kafka, self._context.topics, self._context.node, self.partitions
+        )
         await self.tail.load()
         for partition, position in self.tail.positions.items():  # loading leaves out superseded records
             self.pending.advance(partition, position)
@@ -75,10 +84,10 @@ class SubscriptionService:
     def _take(self, records: list[Message]) -> None:
         lost = defaultdict(list)
         for record in records:
-            key = record.key() or b""
-            if record.value() is None:
+            key, value = record.key() or b"", record.value()
+            if value is None:
                 self.tombstones.add(key)
-            if (node := self._state.apply(*position_of(record), key, record.value())) is not None:
+            if (node := self._state.apply(*position_of(record), key, value)) is not None:
                 lost[node].append(key)
         self.pending.snapshot()  # before the tail's positions let a thread pass the barrier
         for node, keys in lost.items():

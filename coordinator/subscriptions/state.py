@@ -8,7 +8,8 @@ from collections.abc import Iterable, Iterator
 from contracts import subscription_record
 from contracts.link.subscriptions import checksum_of
 from contracts.route_table import routes_of
-from contracts.subscription_record import HELD, NODE_KIND, SubscriptionRecord
+from contracts.subscription_record import HELD, NODE_KIND, SubscriptionRecord, node_of_plain_device
+from coordinator.subscriptions.baseline import Baseline
 from coordinator.subscriptions.groups import ShareGroups
 from coordinator.subscriptions.locations import Location, Locations
 from coordinator.subscriptions.pending_routes import PendingRoutes
@@ -73,6 +74,8 @@ class SubscriptionState:
         self.groups = ShareGroups()
         self.claims = ExclusiveClaims()
         self.locations = Locations()
+        self.baseline = Baseline()
+        """Set it before the first record."""
         self._counters = counters
 
     def apply(self, partition: int, offset: int, key: bytes, value: bytes | None) -> str | None:
@@ -80,22 +83,24 @@ class SubscriptionState:
         self.pending.advance(partition, offset + 1)
         if value is None:
             return self._delete(key)
+        is_routed = self.baseline.covers(partition, offset)
+        if is_routed and node_of_plain_device(value) in self.baseline.gateways and key.isascii():
+            return self._move(key, None)  # most of a fleet's log, and nothing else depends on it
         try:
             record = subscription_record.decode(key, value)
         except RecordError as error:
             self._counters.poison_records += 1
             log.warning("Skipping subscription record %d:%d: %s", partition, offset, error)
             return self._delete(key)  # compaction will remove the key's earlier records
-        return self._put(partition, offset, key, record, checksum_of(value))
+        if not is_routed:
+            self.pending.end(record.client_id, record.subscribed_filter)
+            for kind, target in routes_of(record):
+                self.pending.add(partition, offset, record.filter, target, kind)
+        return self._put(key, record, checksum_of(value))
 
-    def _put(
-        self, partition: int, offset: int, key: bytes, record: SubscriptionRecord, checksum: int
-    ) -> str | None:
+    def _put(self, key: bytes, record: SubscriptionRecord, checksum: int) -> str | None:
         self.groups.put(record)
         self.claims.read(record.client_id, record.subscribed_filter, record.qos)
-        self.pending.end(record.client_id, record.subscribed_filter)
-        for kind, target in routes_of(record):
-            self.pending.add(partition, offset, record.filter, target, kind)
         is_clean = record.kind == NODE_KIND
         bypasses_log = not (is_clean or record.qos or record.share_group)
         location = Location(record.node, is_clean, bypasses_log) if record.online else None

@@ -38,6 +38,7 @@ class Setting:
         self.topic = cluster.topics.subscriptions
         self.counters, self.appender, services = Counters(), Appender(cluster.kafka), Services()
         context = SimpleNamespace(
+            node=node,
             kafka=cluster.kafka,
             reader=SharedReader(cluster.kafka, "state", STATE_SETTINGS),
             topics=cluster.topics,

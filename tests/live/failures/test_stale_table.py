@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from admin.stack.embedded import Stack
-from admin.stack.gateway import MqttAddress
+from admin.stack.gateway import LISTENING, MqttAddress
+from contracts import state_record
+from contracts.state_record import GatewayState, RouterSeen
 from edge.mqtt.properties import Properties
+from kafkaio.clients import new_producer
 from routing.supervision.router_log import RouterLog
 from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS
@@ -77,3 +82,26 @@ async def test_subscription_changes_hold_across_table_reloads(
     await publish("end")
     assert await back.payloads(1, TIMEOUT) == ["end"]
     assert stack.restarts("router") == restarts
+
+
+async def test_a_starting_gateway_fences_a_router_that_lacks_the_routes_it_has_skipped(
+    stack, connect, gw1, gw2, topic
+):
+    """A false report makes it skip the whole subscription log, while the router holds an older table."""
+    producer, subscriber = new_producer(stack.kafka), await connect(gw2)
+    key, value = state_record.encode(
+        GatewayState("ahead", 0, 5, "boot", 0, router=RouterSeen(table_version=(1 << 40, 1 << 40)))
+    )
+    stack.pause("router")
+    try:
+        await subscriber.subscribe(topic, qos=1)
+        producer.produce(stack.topics.states, value, key)
+        assert not producer.flush(TIMEOUT)
+        restarts = stack.terminate("gw1")
+        await asyncio.to_thread(stack.supervisor.wait_for_restart, "gw1", restarts, LISTENING, TIMEOUT)
+        await (await connect(gw1)).publish(topic, "behind the fence", qos=1)
+    finally:
+        stack.resume("router")
+        producer.produce(stack.topics.states, None, key)
+        producer.flush(TIMEOUT)
+    assert await subscriber.payloads(1, TIMEOUT) == ["behind the fence"]
