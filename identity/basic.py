@@ -55,25 +55,25 @@ class BasicProvider:
         Raises:
             DatabaseUnavailableError: The database is unavailable; the client must be rejected.
         """
-        revision, candidates = self._lookup.basic(client_id, username)
+        _, candidates = self._lookup.basic(client_id, username)
         if not candidates:
             if self._hide_unknown and password is not None:
                 verify_dummy_hash(password)
             return Skipped("no basic credentials for this client id and user name")
         for credentials in candidates:
-            if self._password_matches(revision, credentials.password_hash, password):
+            if self._password_matches(credentials.password_hash, password):
                 # Credentials with only a client id accept any user name, so it is unverified.
                 return credentials.answer("basic", "" if credentials.username is None else None)
         return Failure("no password was given" if password is None else "the password is wrong")
 
-    def _password_matches(self, revision: int, password_hash: str | None, password: bytes | None) -> bool:
+    def _password_matches(self, password_hash: str | None, password: bytes | None) -> bool:
         if password_hash is None:
             return True
         if password is None:
             return False
-        if self._verified.knows(revision, password_hash, password):
+        if self._verified.knows(password_hash, password):
             return True
         if not is_password(password, password_hash):
             return False
-        self._verified.add(revision, password_hash, password)
+        self._verified.add(password_hash, password)
         return True

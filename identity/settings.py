@@ -26,6 +26,7 @@ from identity.providers.jwt_settings import JwtSettings
 from identity.providers.scram_settings import ScramSettings
 from identity.providers.x509 import X509Provider
 from identity.setting_values import known_names
+from identity.verified_passwords import VerifiedPasswords
 
 
 class CredentialsLookup(BasicLookup, X509Lookup, ScramLookup, NamedLookup, Protocol):
@@ -54,7 +55,9 @@ class BasicSettings(BasicSection):
 
     def provider(self, lookup: BasicLookup) -> BasicInThreads:
         """Build the provider from these settings."""
-        return BasicInThreads(BasicProvider(lookup, hide_unknown=self.hide_unknown), threads=self.threads)
+        verified = VerifiedPasswords(self.cache_size, self.cache_seconds)
+        provider = BasicProvider(lookup, verified, hide_unknown=self.hide_unknown)
+        return BasicInThreads(provider, threads=self.threads)
 
 
 class X509Settings(X509Section):

@@ -26,22 +26,15 @@ class VerifiedPasswords:
         self._clock = clock
         self._secret = secrets.token_bytes(32)
         self._until: OrderedDict[bytes, float] = OrderedDict()
-        self._revision: int | None = None
         self._lock = Lock()
 
     def __len__(self) -> int:
         return len(self._until)
 
-    def knows(self, revision: int, password_hash: str, password: bytes) -> bool:
-        """Whether this password was recently verified against this hash.
-
-        `revision` is the credentials revision at which the hash was read; any change clears the cache.
-        """
+    def knows(self, password_hash: str, password: bytes) -> bool:
+        """Whether this password was recently verified against this hash."""
         key = self._key(password_hash, password)
         with self._lock:
-            if revision != self._revision:
-                self._until.clear()
-                self._revision = revision
             until = self._until.get(key)
             if until is None:
                 return False
@@ -50,12 +43,10 @@ class VerifiedPasswords:
                 return False
             return True
 
-    def add(self, revision: int, password_hash: str, password: bytes) -> None:
+    def add(self, password_hash: str, password: bytes) -> None:
         """Cache a verified password."""
         key = self._key(password_hash, password)
         with self._lock:
-            if revision != self._revision:
-                return  # the credentials changed during the check
             self._until[key] = self._clock() + self._ttl
             self._until.move_to_end(key)
             while len(self._until) > self._limit:

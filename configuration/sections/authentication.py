@@ -48,6 +48,10 @@ class BasicSection(ProviderSettings):
     """Concurrent password checks; each takes a core for 25 ms, and 19 MiB."""
     hide_unknown: bool = True
     """Make an unknown client take as long as a wrong password. Disable it if most clients use another provider."""
+    cache_size: Annotated[int, Field(ge=0)] = 10_000
+    """Correct passwords that a node remembers, so that a reconnect needs no check; 200 bytes each. 0 for none."""
+    cache_seconds: Annotated[float, Field(ge=0)] = 600.0
+    """How long it remembers each. Changed or removed credentials apply at once in any case."""
 
 
 class X509Section(ProviderSettings):

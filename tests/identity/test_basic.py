@@ -12,6 +12,7 @@ from identity.basic import BasicProvider
 from identity.credentials import BasicCredentials, X509Credentials
 from identity.database import Database
 from identity.passwords import hash_password, is_password, verify_dummy_hash
+from identity.settings import BasicSettings
 from identity.stored_credentials import StoredCredentials
 from identity.verified_passwords import VerifiedPasswords
 from tests.identity.conftest import Clock
@@ -118,12 +119,19 @@ def test_a_verified_password_is_cached(stored: StoredCredentials, checks: Checks
     assert checks.count == 4
 
 
-def test_any_change_invalidates_the_cache(stored: StoredCredentials, checks: Checks) -> None:
+def test_a_change_of_other_credentials_keeps_the_cache(stored: StoredCredentials, checks: Checks) -> None:
     provider = BasicProvider(stored)
     who(provider, "c", None, b"by-id")
     stored.add(X509Credentials(name="x", common_name="x"))
     assert who(provider, "c", None, b"by-id") == "basic:by-id"
-    assert checks.count == 2
+    assert checks.count == 1
+
+
+@pytest.mark.parametrize(("setting", "count"), [({}, 1), ({"cache_size": 0}, 3), ({"cache_seconds": 0}, 3)])
+async def test_the_settings_limit_the_cache(stored, checks, setting, count):
+    provider = BasicSettings(**setting).provider(stored)._provider
+    assert {who(provider, "c", None, b"by-id") for _ in range(3)} == {"basic:by-id"}
+    assert checks.count == count
 
 
 def test_password_change_and_removal_apply_immediately(stored: StoredCredentials) -> None:
@@ -175,46 +183,35 @@ def test_no_secret_is_shown(stored: StoredCredentials, caplog: pytest.LogCapture
 class TestVerifiedPasswords:
     def test_entries_expire(self, clock: Clock) -> None:
         verified = VerifiedPasswords(ttl_seconds=10, clock=clock)
-        assert not verified.knows(1, "h", b"p")
-        verified.add(1, "h", b"p")
+        assert not verified.knows("h", b"p")
+        verified.add("h", b"p")
         clock.now += 9
-        assert verified.knows(1, "h", b"p")
+        assert verified.knows("h", b"p")
         clock.now += 1
-        assert not verified.knows(1, "h", b"p")
+        assert not verified.knows("h", b"p")
         assert len(verified) == 0
 
     def test_lookups_do_not_extend_the_ttl(self, clock: Clock) -> None:
         verified = VerifiedPasswords(ttl_seconds=10, clock=clock)
-        verified.knows(1, "h", b"p")
-        verified.add(1, "h", b"p")
+        verified.add("h", b"p")
         for _ in range(10):
             clock.now += 1
-            known = verified.knows(1, "h", b"p")
+            known = verified.knows("h", b"p")
         assert not known
 
     def test_hash_and_password_must_both_match(self) -> None:
         verified = VerifiedPasswords()
-        verified.knows(1, "h", b"p")
-        verified.add(1, "h", b"p")
+        verified.add("h", b"p")
         for password_hash, password in (("h", b"q"), ("g", b"p"), ("hp", b""), ("", b"hp")):
-            assert not verified.knows(1, password_hash, password)
+            assert not verified.knows(password_hash, password)
 
     def test_size_is_bounded(self) -> None:
         verified = VerifiedPasswords(limit=3)
-        verified.knows(1, "h", b"")
         for number in range(9):
-            verified.add(1, "h", b"%d" % number)
+            verified.add("h", b"%d" % number)
         assert len(verified) == 3
-        assert verified.knows(1, "h", b"8")
-        assert not verified.knows(1, "h", b"5")
-
-    def test_a_new_revision_clears_the_cache(self) -> None:
-        verified = VerifiedPasswords()
-        verified.knows(1, "h", b"p")
-        verified.add(1, "h", b"p")
-        assert not verified.knows(2, "h", b"p")
-        verified.add(1, "h", b"p")  # checked before the change that has been seen meanwhile
-        assert not verified.knows(2, "h", b"p")
+        assert verified.knows("h", b"8")
+        assert not verified.knows("h", b"5")
 
     def test_each_cache_has_its_own_secret(self) -> None:
         assert VerifiedPasswords()._key("h", b"p") != VerifiedPasswords()._key("h", b"p")
