@@ -192,6 +192,12 @@ def up(
             metavar="FILE", help="Run the bridges, webhooks and Kafka integrations of this TOML file."
         ),
     ] = None,
+    router_heap: Annotated[
+        int | None,
+        typer.Option(
+            min=480, help="The router's heap in MiB; a million routes need 2048.", show_default="640"
+        ),
+    ] = None,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -240,6 +246,7 @@ def up(
         edges=edges,
         coordinators=coordinators,
         routers=routers,
+        router_heap=router_heap,
         integrations=integrations,
         router_options=(
             *(("--hooks", str(hooks.absolute())) if hooks else ()),

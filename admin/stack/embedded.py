@@ -124,6 +124,8 @@ class StackOptions:
     """Adjusts the command or environment of each SluiceMQ process before its first start."""
     router_options: tuple[str, ...] = ()
     """More options of routing/job.py, such as `--hooks`."""
+    router_heap: int | None = field(default=None, kw_only=True)
+    """Each router's heap in MiB; None for that of spark-defaults.conf."""
     integrations: Path | None = None
     """An integrations file. The stack is ready once each integration has made its first attempt."""
 
@@ -475,8 +477,9 @@ class _Launcher:
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options, bootstrap = self.options, self.kafka.connection.bootstrap
         job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
+        arguments = job_options + options.router_options
         part = router_part(
-            self.data, bootstrap, self.partitions, job_options + options.router_options, cluster, name
+            self.data, bootstrap, self.partitions, arguments, cluster, name, options.router_heap
         )
         # A starting JVM would take the CPU that the standby needs for its takeover.
         self.start(replace(part, restart_delay=router.SECONDS_TO_TAKE_OVER) if options.routers > 1 else part)

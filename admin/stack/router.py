@@ -58,6 +58,7 @@ def router_part(
     job_options: tuple[str, ...] = (),
     cluster: SparkCluster | None = None,
     name: str = "router",
+    heap: int | None = None,
 ) -> Part:
     """Describe a router.
 
@@ -70,6 +71,7 @@ def router_part(
         job_options: More options of routing/job.py.
         cluster: Where its tasks run; None: in its own JVM.
         name: Its part name and router id.
+        heap: MiB for its driver and each executor; None for the defaults.
 
     Raises:
         AdminError: PySpark, the job, or its settings are not installed.
@@ -78,7 +80,7 @@ def router_part(
     scratch.parent.mkdir(parents=True, exist_ok=True)
     # Spark never cleans up after a killed run.
     shutil.rmtree(scratch, ignore_errors=True)
-    command = _submit(scratch, slots_for(partitions), cluster)
+    command = _submit(scratch, slots_for(partitions), cluster, heap)
     command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
     command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
@@ -115,6 +117,10 @@ def train(place: Path, kafka: str) -> None:
         raise AdminError(f"The router run for the class archive failed ({done.stderr.strip()[-300:]}).")
 
 
-def _submit(scratch: Path, slots: int, cluster: SparkCluster | None = None) -> list[str]:
+def _submit(
+    scratch: Path, slots: int, cluster: SparkCluster | None = None, heap: int | None = None
+) -> list[str]:
     place = cluster.settings(slots) if cluster else {"spark.master": f"local[{slots}]"}
+    if heap:
+        place |= dict.fromkeys(("spark.driver.memory", "spark.executor.memory"), f"{heap}m")
     return submit_command("routing", scratch, place)
