@@ -8,11 +8,13 @@ from __future__ import annotations
 import heapq
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum, auto
 
+import msgspec
+
 from contracts.deadlines import push_deadline
-from contracts.publish_record import NO_PROPERTIES, PublishRecord
+from contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.topic_index import TopicIndex
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
@@ -35,17 +37,23 @@ def charged_bytes(record: PublishRecord) -> int:
     return size + len("".join(texts).encode())
 
 
-@dataclass(slots=True, eq=False)
-class Retained:
-    """The retained message of a topic."""
+class Retained(msgspec.Struct, eq=False, gc=False):
+    """The retained message of a topic. There may be millions, so it is flat, and hidden from the garbage collector."""
 
-    record: PublishRecord
+    topic: str
+    payload: bytes
+    client_id: str
+    node: str
+    qos: int
+    protocol: int
+    properties: MessageProperties
+    """These are as in `PublishRecord`."""
     partition: int
     """Partition of its publish in `tbmq.msg.all`."""
     offset: int
     """Its offset there."""
     sequence: int
-    """Identifies its entry in the expiry heap."""
+    """Identifies its entry in the expiry heap; 0 without one."""
     expires_at_ms: int | None
     """When it expires; None for never."""
     log_partition: int
@@ -53,13 +61,22 @@ class Retained:
     """The position of its record in `tbmq.msg.retained`."""
     subscriptions_read: tuple[int, ...]
     """As in `RetainedRecord`."""
-    size: int = 0
+    size: int
     """Its `charged_bytes`."""
 
     @property
-    def topic(self) -> str:
-        """Its topic."""
-        return self.record.topic
+    def record(self) -> PublishRecord:
+        """A new copy of the message."""
+        return PublishRecord(
+            self.topic,
+            self.payload,
+            self.client_id,
+            self.node,
+            self.qos,
+            True,
+            self.protocol,
+            self.properties,
+        )
 
 
 class RetainedEffect(Enum):
@@ -111,7 +128,6 @@ class RetainedView:
             # An expiry tombstone has the message's own offset.
             if known.offset == record.offset and not (record.is_deletion and held is not None):
                 return RetainedEffect.KNOWN
-        self._sequence += 1
         if record.is_deletion:
             self._delete(record)
         else:
@@ -139,7 +155,6 @@ class RetainedView:
             _, topic, sequence = heapq.heappop(self._expiries)
             held = self._index.get(topic)
             if held is not None and held.sequence == sequence:
-                self._sequence += 1
                 empty = replace(held.record, payload=b"")
                 gone.append(RetainedRecord(empty, held.partition, held.offset))
                 self._delete(gone[-1])
@@ -147,26 +162,26 @@ class RetainedView:
 
     def _put(self, record: RetainedRecord, now_ms: int, position: tuple[int, int]) -> None:
         message = record.record
-        expires_at = None
+        expires_at, sequence = None, 0
         if (expiry := message.properties.message_expiry) is not None:
             # A publisher's fast clock must not prolong a message's life.
             published_at = min(message.properties.published_at_ms or now_ms, now_ms)
             expires_at = published_at + expiry * 1_000
-        # Many messages share a publisher and a node.
-        message.client_id, message.node = sys.intern(message.client_id), sys.intern(message.node)
+            sequence = self._sequence = self._sequence + 1
         self._forget(record.topic)
         if record.subscriptions_read != self._last_read:  # consecutive records share one tuple
             self._last_read = record.subscriptions_read
         held = Retained(
-            message, record.partition, record.offset, self._sequence, expires_at, *position, self._last_read
-        )
-        held.size = charged_bytes(message)
+            message.topic, message.payload, message.client_id, sys.intern(message.node), message.qos,
+            message.protocol, message.properties, record.partition, record.offset, sequence, expires_at, *position,
+            self._last_read, charged_bytes(message),
+        )  # fmt: skip
         self.charged_messages += held.size > 0
         self.charged_bytes += held.size
         self._index.put(record.topic, held)
         if expires_at is not None:
             self._expiring += 1
-            entry = expires_at, record.topic, self._sequence
+            entry = expires_at, record.topic, sequence
             push_deadline(self._expiries, entry, self._expiring, self._is_current)
 
     def _delete(self, deletion: RetainedRecord) -> None:

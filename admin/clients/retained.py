@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+
+import msgspec
 
 from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import retained_record
-from contracts.publish_record import MessageProperties
+from contracts.publish_record import NO_PROPERTIES, MessageProperties
 from contracts.retained_view import Retained, RetainedEffect, RetainedView
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _PAYLOAD, _NO_PAYLOAD = b"-", b""
 
 
-@dataclass(frozen=True, slots=True)
-class Place:
+class Place(msgspec.Struct, frozen=True, gc=False):
     """A retained message's record in `tbmq.msg.retained`."""
 
     partition: int
@@ -39,10 +40,10 @@ class RetainedMessage:
     place: Place
 
 
-SORTS: dict[str, Callable[[RetainedMessage], object] | None] = {
+SORTS: dict[str, Callable[[Place], int] | None] = {
     "topic": None,
-    "size": lambda message: message.place.size,
-    "published_at_ms": lambda message: message.place.at_ms,
+    "size": lambda place: place.size,
+    "published_at_ms": lambda place: place.at_ms,
 }
 """Sort keys; None keeps the order by topic."""
 
@@ -87,12 +88,11 @@ class RetainedMessages:
             RecordError: The record is malformed.
         """
         found = retained_record.decode(key, value, headers)
-        size = len(found.record.payload)
-        expiry = MessageProperties(
-            found.record.properties.message_expiry, found.record.properties.published_at_ms
-        )
-        kept = replace(found.record, payload=_PAYLOAD if size else _NO_PAYLOAD, properties=expiry)
-        verdict = self._view.take(replace(found, record=kept, subscriptions_read=()), now_ms)
+        record, size = found.record, len(found.record.payload)
+        record.payload = _PAYLOAD if size else _NO_PAYLOAD
+        if (properties := record.properties) is not NO_PROPERTIES:
+            record.properties = MessageProperties(properties.message_expiry, properties.published_at_ms)
+        verdict = self._view.take(found, now_ms)
         if verdict is RetainedEffect.STALE:
             return
         topic = found.topic
@@ -123,25 +123,15 @@ class RetainedMessages:
             names = [name for name in names if not name.startswith(SYSTEM_PREFIX)]
         if query.search:
             names = list(filter(matcher(query.search), names))
-        by = SORTS[query.sort]
-        if by is None:
-            names = names[::-1] if query.descending else names
-            page = [self.get(name) for name in names[offset : offset + limit]]
-            return len(names), [one for one in page if one is not None]
-        messages = [one for name in names if (one := self.get(name)) is not None]
-        messages.sort(key=by, reverse=query.descending)  # type: ignore[arg-type] # each sorts by one type
-        return len(messages), messages[offset : offset + limit]
+        if (by := SORTS[query.sort]) is not None:
+            names = sorted(names, key=lambda name: by(self._places[name]), reverse=query.descending)
+        elif query.descending:
+            names = names[::-1]
+        return len(names), [one for name in names[offset : offset + limit] if (one := self.get(name))]
 
     def _message(self, held: Retained) -> RetainedMessage:
-        record = held.record
-        return RetainedMessage(
-            record.topic,
-            record.qos,
-            record.client_id,
-            record.node,
-            held.expires_at_ms,
-            self._places[record.topic],
-        )
+        place = self._places[held.topic]
+        return RetainedMessage(held.topic, held.qos, held.client_id, held.node, held.expires_at_ms, place)
 
     def _forget(self, topic: str) -> None:
         if self._places.pop(topic, None) is not None:

@@ -57,7 +57,7 @@ class CoordinatorSection(Section):
     """How a shared subscription chooses a member. Use the same on all coordinators."""
     share_strategies: Annotated[str, Env(separator=";")] = ""
     """Strategies by group, `group=strategy;group=strategy`. The group of `$queue/<filter>` is `$queue`."""
-    retained_max: Annotated[int, Field(ge=0)] = 500_000
+    retained_max: Annotated[int, Field(ge=0)] = 2_000_000
     """Retained messages in the cluster; those on further topics are rejected with 0x97. 0 for no limit."""
     retained_max_bytes: Annotated[int, Field(ge=0)] = 256 << 20
     """Bytes of retained messages, which every coordinator holds in memory; 0 for no limit."""

@@ -77,7 +77,7 @@ class BrokerTopics(Periodic):
             values |= self._values.loads()
         for name, value in values.items():
             topic, payload = f"{BROKER}/{name}", value.encode()
-            if (held := self._retained.get(topic)) is None or held.record.payload != payload:
+            if (held := self._retained.get(topic)) is None or held.payload != payload:
                 self._publisher.publish(topic, payload)
 
     def _running(self, key: bytes) -> GatewayState | None:

@@ -61,7 +61,7 @@ class RetainedCursor:
         self._head = None
 
     def _selects(self, wanted: RetainedFilter, retained: Retained) -> bool:
-        query, record = self._query, retained.record
+        query = self._query
         position = retained.log_partition, retained.log_offset
         if query.missed_since is not None and (
             _includes(query.missed_since, *position)
@@ -69,9 +69,9 @@ class RetainedCursor:
             or _includes(retained.subscriptions_read, *wanted.created_at)
         ):
             return False
-        if wanted.no_local and record.client_id == query.client_id:
+        if wanted.no_local and retained.client_id == query.client_id:
             return False  # [MQTT-3.8.3-3]
-        is_queued = bool(query.is_persistent and wanted.qos and record.qos)
+        is_queued = bool(query.is_persistent and wanted.qos and retained.qos)
         return is_queued == self._queued and _includes(self._snapshot, *position)
 
 

@@ -102,9 +102,7 @@ class QueuedCopies:
         else:
             topic, key = self._topics.persisted, encode_key(client_id)
         try:
-            self._appender.append(
-                topic, retained.record.payload, key, headers, partial(self._written, queue, job)
-            )
+            self._appender.append(topic, retained.payload, key, headers, partial(self._written, queue, job))
         except KafkaException as error:
             _log_rejection(client_id, error)
             return

@@ -17,9 +17,9 @@ from contracts.link.retained import (
     Snapshot,
     filter_weight,
 )
-from contracts.publish_record import NO_PROPERTIES, PublishRecord, property_headers
+from contracts.publish_record import NO_PROPERTIES, property_headers
 from contracts.record_sizes import record_bytes
-from contracts.retained_view import RetainedView
+from contracts.retained_view import Retained, RetainedView
 from coordinator.retained.cursor import RetainedCursor
 from coordinator.retained.queued_copies import QueuedCopies
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
@@ -183,14 +183,15 @@ def _fill(
 ) -> None:
     while (found := cursor.peek()) is not None:
         wanted, retained = found
-        record = retained.record
-        room -= _size(record)
+        room -= _size(retained)
         if room < 0 and (copies or may_be_empty):
             break
-        qos = min(record.qos, wanted.qos)
-        properties = None if record.properties is NO_PROPERTIES else record.properties
+        qos = min(retained.qos, wanted.qos)
+        properties = None if retained.properties is NO_PROPERTIES else retained.properties
         position = retained.partition, retained.offset
-        copies.append(RetainedCopy(wanted.index, record.topic, record.payload, qos, *position, properties))
+        copies.append(
+            RetainedCopy(wanted.index, retained.topic, retained.payload, qos, *position, properties)
+        )
         cursor.advance()
     if found is None and not cursor.is_done:
         asyncio.get_running_loop().call_soon(_fill, cursor, copies, room, done, may_be_empty)
@@ -198,6 +199,6 @@ def _fill(
         done(copies)
 
 
-def _size(record: PublishRecord) -> int:
+def _size(record: Retained) -> int:
     headers = () if record.properties is NO_PROPERTIES else property_headers(record.properties)
     return record_bytes(record.topic.encode(), record.payload, headers)
