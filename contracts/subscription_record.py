@@ -112,6 +112,12 @@ def node_of_plain_device(value: bytes) -> bytes | None:
     return found[1] if found else None
 
 
+def without_filter(value: bytes, filter: str) -> bytes:
+    """A value with an empty filter in place of this one, so that it equals many others; else the value itself."""
+    start = b'{"filter":%b' % json_text.encode(filter)
+    return b'{"filter":""' + value[len(start) :] if value.startswith(start) else value
+
+
 def decode(key: bytes | None, value: bytes) -> SubscriptionRecord:
     """Read a subscription that is not a tombstone.
 

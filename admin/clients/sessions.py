@@ -7,6 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
+import msgspec
+
 from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import session_record
@@ -18,9 +20,37 @@ from contracts.session_record import (
     StoredWill,
     WillPart,
 )
+from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import QOS, RETAIN
 
-SORTS: dict[str, Callable[[str, SessionRecord], object]] = {
+
+class _Row(msgspec.Struct, gc=False):
+    """The fields of a `SessionRecord` that are shown. The others are not even decoded."""
+
+    state: str
+    node: str
+    connection: str
+    expiry: int
+    protocol: int
+    client_type: str
+    connected_at_ms: int
+    ended_at_ms: int = 0
+    is_persistent: bool = False
+    warning: str = ""
+    user_name: str | None = None
+    address: str = ""
+    keep_alive: int = 0
+    clean_start: bool = False
+    is_cleared: bool = False
+    credentials: str = ""
+
+    def record(self) -> SessionRecord:
+        return SessionRecord(boot="", **msgspec.structs.asdict(self))
+
+
+_ROWS = msgspec.json.Decoder(_Row)
+
+SORTS: dict[str, Callable[[str, _Row], object]] = {
     "client_id": lambda client_id, _: client_id,
     "user_name": lambda _, session: session.user_name or "",
     "node": lambda _, session: session.node,
@@ -61,7 +91,7 @@ class SessionsView:
     """Client id → session. Not thread-safe."""
 
     def __init__(self) -> None:
-        self._sessions: dict[str, SessionRecord] = {}
+        self._sessions: dict[str, _Row] = {}
         self._names = SortedNames()
         self._places: dict[str, ApplicationProgress] = {}
         self._wills: dict[str, dict[str, StoredWill]] = {}
@@ -84,10 +114,11 @@ class SessionsView:
         client_id, part = session_record.decode_key(key)
         if isinstance(part, str | int):
             return  # subscriptions have their own view, and inbound QoS 2 state is not shown
-        record = None if value is None else session_record.decode(key, value, headers)
         if part is None:
-            self._put(client_id, record if isinstance(record, SessionRecord) else None)
-        elif part is Part.PROGRESS:
+            self._put(client_id, None if value is None else _decode(value))
+            return
+        record = None if value is None else session_record.decode(key, value, headers)
+        if part is Part.PROGRESS:
             self._places.pop(client_id, None)
             if isinstance(record, Progress):
                 done = sum(1 for _ in offsets_of(record.acked))
@@ -97,7 +128,8 @@ class SessionsView:
 
     def get(self, client_id: str) -> SessionRecord | None:
         """A client's session."""
-        return self._sessions.get(client_id)
+        row = self._sessions.get(client_id)
+        return None if row is None else row.record()
 
     def place(self, client_id: str) -> ApplicationProgress | None:
         """A persistent APPLICATION's progress; None if it has not recorded any."""
@@ -122,7 +154,7 @@ class SessionsView:
             page = names[::-1][offset : offset + limit]
         else:
             page = names[offset : offset + limit]
-        return len(names), [(name, sessions[name]) for name in page]
+        return len(names), [(name, sessions[name].record()) for name in page]
 
     def _matching(self, query: ClientQuery) -> list[str]:
         """The matching client ids, sorted."""
@@ -143,7 +175,7 @@ class SessionsView:
                 names = [name for name in names if is_match(name)]
         return names
 
-    def _put(self, client_id: str, session: SessionRecord | None) -> None:
+    def _put(self, client_id: str, session: _Row | None) -> None:
         before = self._sessions.pop(client_id, None)
         if before is not None:
             self.connected -= before.state == CONNECTED
@@ -158,9 +190,9 @@ class SessionsView:
         if before is None:
             self._names.add(client_id)
         self.connected += session.state == CONNECTED
-        self._sessions[client_id] = kept = _compact(session)
-        if kept.user_name is not None:
-            self._users[kept.user_name] += 1
+        self._sessions[client_id] = session
+        if session.user_name is not None:
+            self._users[session.user_name] += 1
 
     def _put_will(self, client_id: str, connection: str, kept: StoredWill | None) -> None:
         wills = self._wills.setdefault(client_id, {})
@@ -174,17 +206,10 @@ class SessionsView:
             del self._wills[client_id]
 
 
-def _compact(session: SessionRecord) -> SessionRecord:
-    """Save memory by interning common strings and dropping unused fields.
-
-    Avoids `dataclasses.replace`, which would double the time per record.
-    """
-    user = session.user_name
-    return SessionRecord(
-        sys.intern(session.state), sys.intern(session.node), "", session.connection, session.expiry,
-        session.protocol, sys.intern(session.client_type), session.connected_at_ms, session.ended_at_ms,
-        session.is_persistent, warning=sys.intern(session.warning),
-        user_name=None if user is None else sys.intern(user), address=session.address,
-        keep_alive=session.keep_alive, clean_start=session.clean_start, is_cleared=session.is_cleared,
-        credentials=sys.intern(session.credentials),
-    )  # fmt: skip
+def _decode(value: bytes) -> _Row:
+    try:
+        row = _ROWS.decode(value)
+    except (ValueError, RecursionError):
+        raise RecordError("a session record's value is not a JSON object of the documented form") from None
+    row.state, row.node, row.client_type = map(sys.intern, (row.state, row.node, row.client_type))
+    return row

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import sys
 from bisect import bisect_left
-from collections.abc import Callable, Collection
-from dataclasses import dataclass
-from itertools import groupby, islice, takewhile
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from itertools import groupby
 
 from admin.clients.names import SortedNames
 from admin.clients.search import is_pattern, matcher
@@ -15,11 +15,13 @@ from contracts.subscription_record import APPLICATION_KIND, SEPARATOR, Subscript
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import SHARE_PREFIX, matches
 
-SORTS: dict[str, Callable[[SubscriptionRecord], object] | None] = {
+_FEW = 8  # subscriptions of a client that are listed in a tuple, which is a quarter of a set's size
+
+SORTS: dict[str, Callable[[str, SubscriptionRecord], object] | None] = {
     "filter": None,
-    "client_id": lambda record: record.client_id,
-    "qos": lambda record: record.qos,
-    "node": lambda record: record.node,
+    "client_id": lambda name, _: name.partition(SEPARATOR)[2],
+    "qos": lambda _, options: options.qos,
+    "node": lambda _, options: options.node,
 }
 """Sort keys; None keeps the order by filter."""
 
@@ -58,14 +60,15 @@ class SubscriptionsView:
     """All subscriptions, indexed by filter and by client. Not thread-safe."""
 
     def __init__(self) -> None:
-        self._records: dict[str, SubscriptionRecord] = {}
-        """Keyed by subscribed filter, U+0000 and client id, so that the keys sort by filter."""
+        self._options: dict[str, SubscriptionRecord] = {}
+        """By name: the subscribed filter, U+0000 and the client id, so that names sort by filter. The records lack
+        what their name says, so millions of subscriptions share a few."""
         self._names = SortedNames()
-        self._filters: dict[str, str | set[str]] = {}
-        """Each client's filters. A single filter, the common case, is stored without a set."""
+        self._by_client: dict[str, tuple[str, ...] | set[str]] = {}
+        """Each client's names."""
 
     def __len__(self) -> int:
-        return len(self._records)
+        return len(self._options)
 
     def take(self, key: bytes | None, value: bytes | None) -> None:
         """Apply the log's next record.
@@ -74,19 +77,18 @@ class SubscriptionsView:
             RecordError: The record is malformed; any earlier subscription with its key is removed.
         """
         client_id, filter = subscription_record.decode_key(key)
+        name = filter + SEPARATOR + client_id
         if value is None:
-            self._remove(client_id, filter)
+            self._remove(client_id, name)
             return
         try:
-            record = subscription_record.decode(key, value)
+            options = _options_of(subscription_record.without_filter(value, filter))
         except RecordError:
-            self._remove(client_id, filter)
+            self._remove(client_id, name)
             raise
-        name = filter + SEPARATOR + client_id
-        if name not in self._records:
-            self._names.add(name)
-            self._add(client_id, sys.intern(filter))
-        self._records[name] = _compact(record)
+        if name not in self._options:
+            self._add(client_id, name)
+        self._options[name] = options
 
     def count(self, client_id: str) -> int:
         """The number of a client's subscriptions."""
@@ -94,29 +96,27 @@ class SubscriptionsView:
 
     def of_client(self, client_id: str) -> list[SubscriptionRecord]:
         """A client's subscriptions, sorted by filter."""
-        return [self._records[filter + SEPARATOR + client_id] for filter in sorted(self._of(client_id))]
+        return [self._record(name) for name in sorted(self._of(client_id))]
 
     def get(self, client_id: str, filter: str) -> SubscriptionRecord | None:
         """A client's subscription to a filter."""
-        return self._records.get(filter + SEPARATOR + client_id)
+        name = filter + SEPARATOR + client_id
+        return self._record(name) if name in self._options else None
 
     def find(self, query: SubscriptionQuery, offset: int, limit: int) -> tuple[int, list[SubscriptionRecord]]:
         """The number of matches, and one page of them."""
-        names, records = self._matching(query), self._records
+        names, options = self._matching(query), self._options
         by = SORTS[query.sort]
         if by is not None:
-            names = sorted(names, key=lambda name: by(records[name]), reverse=query.descending)  # type: ignore[arg-type,return-value] # each sorts by one type
+            names = sorted(names, key=lambda name: by(name, options[name]), reverse=query.descending)  # type: ignore[arg-type,return-value] # each sorts by one type
         elif query.descending:
             names = names[::-1]
-        return len(names), [records[name] for name in names[offset : offset + limit]]
+        return len(names), [self._record(name) for name in names[offset : offset + limit]]
 
     def share_groups(self, search: str = "") -> list[ShareGroup]:
         """The groups that have members, sorted; `search` is a `search.matcher` pattern for the whole filter."""
-        names, is_match, groups = self._names.ordered(self._records), matcher(search), []
-        from_first = islice(names, bisect_left(names, SHARE_PREFIX), None)
-        shared = (
-            self._records[name] for name in takewhile(lambda name: name.startswith(SHARE_PREFIX), from_first)
-        )
+        names, is_match, groups = self._names.ordered(self._options), matcher(search), []
+        shared = map(self._record, names[_starting(names, SHARE_PREFIX)])
         for (group, filter), records in groupby(shared, lambda one: (one.share_group, one.filter)):
             members = list(records)
             if group is not None and (not search or is_match(members[0].subscribed_filter)):
@@ -126,14 +126,13 @@ class SubscriptionsView:
         return groups
 
     def _matching(self, query: SubscriptionQuery) -> list[str]:
-        """The matching keys of `_records`, sorted."""
-        records = self._records
-        names = self._names.ordered(records)
-        if query.client_id is not None:
-            names = sorted(one + SEPARATOR + query.client_id for one in self._of(query.client_id))
+        """The matching names, sorted."""
+        options = self._options
+        names = self._names.ordered(options) if query.client_id is None else sorted(self._of(query.client_id))
         if query.filter is not None:
-            start = query.filter + SEPARATOR
-            names = [name for name in names if name.startswith(start)]
+            names = names[_starting(names, query.filter + SEPARATOR)]
+        if query.topic is not None:
+            names = self._receiving(names, query.topic)
         if query.search:
             is_match = matcher(query.search)
             if is_pattern(query.search):
@@ -141,50 +140,65 @@ class SubscriptionsView:
             else:  # a substring search needs no split
                 names = [name for name in names if is_match(name)]
         if query.node is not None:
-            names = [name for name in names if records[name].node == query.node]
+            names = [name for name in names if options[name].node == query.node]
         if query.share_group is not None:
-            names = [name for name in names if records[name].share_group == query.share_group]
-        if query.topic is not None:
-            # A cheap check of the first level rules out most filters.
-            starts = ("+", "#", query.topic.partition("/")[0], SHARE_PREFIX)
-            near = [name for name in names if name.startswith(starts)]
-            filters = {records[name].filter for name in near}
-            matching = {filter for filter in filters if matches(filter, query.topic)}
-            names = [name for name in near if records[name].filter in matching]
+            names = [name for name in names if options[name].share_group == query.share_group]
         return names
 
+    def _receiving(self, names: list[str], topic: str) -> list[str]:
+        shared = names[_starting(names, SHARE_PREFIX)]
+        found = [name for name in shared if matches(self._filter(name), topic)]
+        for filter in set(_possible_filters(names, topic)):
+            if not filter.startswith(SHARE_PREFIX) and matches(filter, topic):
+                found += names[_starting(names, filter + SEPARATOR)]
+        return sorted(found)
+
+    def _filter(self, name: str) -> str:
+        return self._options[name].filter or name.partition(SEPARATOR)[0]
+
+    def _record(self, name: str) -> SubscriptionRecord:
+        return replace(self._options[name], client_id=name.partition(SEPARATOR)[2], filter=self._filter(name))
+
     def _of(self, client_id: str) -> Collection[str]:
-        held = self._filters.get(client_id, ())
-        return (held,) if isinstance(held, str) else held
+        return self._by_client.get(client_id, ())
 
-    def _add(self, client_id: str, filter: str) -> None:
-        held = self._filters.get(client_id)
-        if held is None:
-            self._filters[client_id] = filter
-        elif isinstance(held, str):
-            self._filters[client_id] = {held, filter}
+    def _add(self, client_id: str, name: str) -> None:
+        self._names.add(name)
+        held = self._by_client.get(client_id, ())
+        if isinstance(held, set):
+            held.add(name)
         else:
-            held.add(filter)
+            self._by_client[client_id] = (*held, name) if len(held) < _FEW else {*held, name}
 
-    def _remove(self, client_id: str, filter: str) -> None:
-        name = filter + SEPARATOR + client_id
-        if self._records.pop(name, None) is None:
+    def _remove(self, client_id: str, name: str) -> None:
+        if self._options.pop(name, None) is None:
             return
         self._names.remove(name)
-        held = self._filters[client_id]
+        held = self._by_client[client_id]
         if isinstance(held, set):
-            held.discard(filter)
-        if not held or held == filter:
-            del self._filters[client_id]
+            held.remove(name)
+        else:
+            held = self._by_client[client_id] = tuple(one for one in held if one != name)
+        if not held:
+            del self._by_client[client_id]
 
 
-def _compact(record: SubscriptionRecord) -> SubscriptionRecord:
-    """Save memory by interning filters and other common strings.
+@lru_cache(1_024)
+def _options_of(value: bytes) -> SubscriptionRecord:
+    return subscription_record.decode(subscription_record.encode_key("", "#"), value)
 
-    Avoids `dataclasses.replace`, which would double the time per record.
-    """
-    return SubscriptionRecord(
-        record.client_id, sys.intern(record.filter), sys.intern(record.node), record.qos, record.share_group,
-        record.no_local, record.retain_as_published, record.retain_handling, record.subscription_id,
-        sys.intern(record.kind), record.target, record.online,
-    )  # fmt: skip
+
+def _starting(names: list[str], start: str) -> slice:
+    """Of sorted names."""
+    return slice(bisect_left(names, start), bisect_left(names, start[:-1] + chr(ord(start[-1]) + 1)))
+
+
+def _possible_filters(names: list[str], topic: str) -> Iterator[str]:
+    """The filters that could match a topic, as far as any of the sorted names begins like them."""
+    starts = [""]
+    for level in topic.split("/"):
+        yield from (f"{start}#" for start in starts)
+        filters = {start + one for start in starts for one in (level, "+")}
+        starts = [f"{one}/" for one in filters if (found := _starting(names, f"{one}/")).start < found.stop]
+    yield from filters
+    yield from (f"{start}#" for start in starts)
