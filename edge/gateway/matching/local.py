@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from types import MappingProxyType
 from typing import Generic, TypeVar
 
@@ -21,6 +22,12 @@ Subscriber = TypeVar("Subscriber")
 _NOBODY: Mapping[object, Subscription]
 _CACHED_TOPICS = 10_000  # topics whose matches are cached until a filter is added or removed
 _LONGEST_CACHED = 512  # characters of such a topic, which bounds the cache to a few MB
+
+
+@lru_cache
+def _shared(floors: tuple[int, ...]) -> tuple[int, ...]:
+    """One object for equal offsets, which subscriptions that were made together have."""
+    return floors
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +58,7 @@ class Subscription:
             one.no_local,
             one.retain_as_published,
             one.subscription_id,
-            one.floors,
+            _shared(one.floors),
             one.by_administrator,
             one.retain_handling,
         )

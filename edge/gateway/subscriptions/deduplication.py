@@ -17,14 +17,17 @@ class DeduplicationOffsets:
     """The highest source offset taken, per held filter and source partition."""
 
     def __init__(self) -> None:
+        self._starts: dict[str, tuple[int, ...]] = {}
+        """By held filter, the `floors` at its start, which many share."""
         self._taken: dict[str, dict[int, int]] = {}
+        """By held filter, only the partitions that have advanced since."""
         self._seen: dict[int, int] = {}
         self._routed: dict[int, int] = {}
         self._published: dict[int, int] = {}
         self._floors: tuple[int, ...] | None = None
 
     def __len__(self) -> int:
-        return len(self._taken)
+        return len(self._starts)
 
     def see(self, partition: int, offset: int) -> None:
         """Note an offset that the router has passed. Later subscriptions start after it."""
@@ -61,19 +64,26 @@ class DeduplicationOffsets:
 
     def take(self, partition: int, offset: int, filter: str) -> bool:
         """Whether a record for a held filter is new; if so, advance the filter's offset."""
-        taken = self._taken[filter]
-        highest = taken.get(partition, -1)
-        if highest < 0 and is_of_rule(partition):
-            highest = taken.get(partition_at_source(partition), 0) - 1
-        if offset <= highest or offset < self._routed.get(partition, -1):
+        highest = self._highest(partition, filter)
+        if highest is None and is_of_rule(partition):
+            highest = (self._highest(partition_at_source(partition), filter) or 0) - 1
+        if (highest is not None and offset <= highest) or offset < self._routed.get(partition, 0):
             return False
-        taken[partition] = offset
+        self._taken.setdefault(filter, {})[partition] = offset
         return True
 
     def hold(self, filter: str) -> None:
         """The first local client holds this filter."""
-        self._taken[filter] = dict(enumerate(self.floors()))
+        self._starts[filter] = self.floors()
+        self._taken.pop(filter, None)
 
     def forget(self, filter: str) -> None:
         """No local client holds this filter any more."""
-        del self._taken[filter]
+        del self._starts[filter]
+        self._taken.pop(filter, None)
+
+    def _highest(self, partition: int, filter: str) -> int | None:
+        if (taken := self._taken.get(filter)) and partition in taken:
+            return taken[partition]
+        start = self._starts[filter]
+        return start[partition] if 0 <= partition < len(start) else None
