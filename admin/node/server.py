@@ -101,12 +101,12 @@ async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack, drains:
     observed = Observed(config.node, role, config.metrics_listen)
     observed.open()
     shutdown.callback(observed.close)
-    observed.watch(await _start(config, on_fatal, shutdown, drains))
-    observed.started()
-    # What startup made lives as long as the incarnation, so collections need not look at it again.
+    # Now, because after the logs have been loaded it would take seconds, during which clients are connected.
     gc.unfreeze()
     gc.collect()
-    gc.freeze()
+    observed.watch(await _start(config, on_fatal, shutdown, drains))
+    observed.started()
+    gc.freeze()  # What startup made lives as long as the incarnation, so collections need not look at it.
     await asyncio.Future()
 
 
