@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from typing import NamedTuple
 
 from contracts import persisted_record, probe_record
+from contracts.client_offsets import client_offsets
 from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, Message
 from contracts.retained_record import is_copy
 from contracts.shared_record import SOURCES
+from coordinator.forwarding.recent_records import RecentRecords
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
@@ -17,6 +20,9 @@ from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
+
+_USUAL_HEADERS = 8  # of a routed message without MQTT 5 properties
+_HEADER_BYTES = 150
 
 
 def decode_record(record: KafkaMessage) -> Message | Event | None:
@@ -30,14 +36,35 @@ def decode_record(record: KafkaMessage) -> Message | Event | None:
     return found
 
 
+def _size(record: Message | Event) -> int:
+    if isinstance(record, Event):
+        return 0
+    if len(record.headers) <= _USUAL_HEADERS:
+        return len(record.value)
+    return len(record.value) + sum(_HEADER_BYTES + len(value or b"") for _, value in record.headers)
+
+
+class Tail(NamedTuple):
+    """One client's part of the log after the store's position."""
+
+    records: list[Message | Event]
+    deduplication: dict[int, int]
+    """Its deduplication state after them (`contracts.client_offsets`)."""
+
+
 class PersistedLogCursor:
     """Finds the same duplicates as the sink if it starts at the store's position, and otherwise some of them."""
 
-    def __init__(self, partition: int, stored: Position | None, counters: Counters) -> None:
+    def __init__(
+        self, partition: int, stored: Position | None, counters: Counters, recent_bytes: int
+    ) -> None:
+        """`recent_bytes` is the room for its latest records."""
         self.partition = partition
         self.position = stored.next_offset if stored else 0
         """Every record before this offset has been read."""
         self._repeats = Repeats.from_json(stored.repeats) if stored else Repeats()
+        self._finds_all_repeats = not self.position or bool(self._repeats.highest)
+        self.recent = RecentRecords(self.position, recent_bytes)
         self._counters = counters
         self._advanced = asyncio.Event()
 
@@ -55,7 +82,15 @@ class PersistedLogCursor:
         ):
             self._counters.repeated_records += 1
             return None
+        if found is not None:
+            self.recent.add(found, _size(found))
         return found
+
+    def tail(self, client_id: str) -> tuple[int, Tail] | None:
+        """A client's recent records, and the offset from which they are complete; None if some may be duplicates."""
+        if not self._finds_all_repeats:
+            return None
+        return self.recent.start, Tail(self.recent.of(client_id), client_offsets(self._repeats, client_id))
 
     def advance(self, position: int) -> None:
         """Move to the end of a batch."""

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from contracts.attachment_record import StreamUpdate
 from contracts.persisted_log import Position
 from coordinator.context import CoordinatorContext
+from coordinator.forwarding import recent_records
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
@@ -51,6 +52,7 @@ class Forwarder:
     def __init__(self, context: CoordinatorContext, store: Store, outlets: Outlets) -> None:
         self._topic, self._counters = context.topics.persisted, context.counters
         self._store, self._outlets, self._appender = store, outlets, context.appender
+        self._recent_bytes = recent_records.MAX_BYTES // context.partitions[self._topic]
         self._loop = asyncio.get_running_loop()
         self._ranges = OffsetRangeReader(context.kafka, self._topic)
         self._reader = LogReader(
@@ -100,7 +102,7 @@ class Forwarder:
             with suppress(BufferError, KafkaException):
                 self._appender.append(self._topic, value, key, headers, lambda *_: None, number)
 
-        cursor = PersistedLogCursor(number, tenure.start, self._counters)
+        cursor = PersistedLogCursor(number, tenure.start, self._counters, self._recent_bytes)
         partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end, append)
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
         self._owned[number] = _Owned(tenure, partition, version)

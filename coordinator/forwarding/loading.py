@@ -13,7 +13,7 @@ from contracts.persisted_log import PendingBacklog, has_offset, is_shared
 from contracts.persisted_record import Message
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlogs import fold_backlog
-from coordinator.forwarding.cursor import PersistedLogCursor
+from coordinator.forwarding.cursor import PersistedLogCursor, Tail
 from coordinator.forwarding.overflows import Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
@@ -78,8 +78,9 @@ class BacklogLoader:
         end = self._cursor.position
         for attachment in attachments:
             attachment.hold()
+        recent = {one.client_id: self._cursor.tail(one.client_id) for one in attachments}
         stored = await self._read_store([*{one.client_id for one in attachments if not one.is_closed}])
-        backlogs = await loop.run_in_executor(thread, self._complete, stored, end)
+        backlogs = await loop.run_in_executor(thread, self._complete, stored, recent, end)
         for attachment in attachments:
             if attachment.is_closed:
                 continue
@@ -124,10 +125,16 @@ class BacklogLoader:
         return {client_id: one for found in await asyncio.gather(*reads) for client_id, one in found.items()}
 
     def _complete(
-        self, stored: Mapping[str, ClientBacklog], end: int
+        self, stored: Mapping[str, ClientBacklog], recent: Mapping[str, tuple[int, Tail] | None], end: int
     ) -> dict[str, tuple[PendingBacklog[Message], dict[int, int]]]:
-        starts = {client_id: backlog.position for client_id, backlog in stored.items()}
-        later = self._ranges.read(self._cursor.partition, starts, end)
+        later: dict[str, Tail] = {}
+        for client_id, backlog in stored.items():
+            begin = backlog.position.next_offset if backlog.position else 0
+            if (known := recent[client_id]) is not None and known[0] <= begin <= end:
+                records, deduplication = known[1]
+                later[client_id] = Tail([one for one in records if one.offset >= begin], deduplication)
+        if starts := {name: backlog.position for name, backlog in stored.items() if name not in later}:
+            later |= self._ranges.read(self._cursor.partition, starts, end)
         return {
             client_id: (fold_backlog(client_id, stored[client_id], records), deduplication)
             for client_id, (records, deduplication) in later.items()

@@ -6,12 +6,11 @@ import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
-from typing import NamedTuple
 
 from contracts.client_offsets import client_offsets
 from contracts.persisted_log import Position, Repeats, unfinished_in
 from contracts.persisted_record import Event, EventKind, Message, encode_key
-from coordinator.forwarding.cursor import decode_record
+from coordinator.forwarding.cursor import Tail, decode_record
 from kafkaio import Kafka
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
@@ -21,14 +20,6 @@ from sluicemq.formats.errors import RecordError
 
 _SCAN_BYTES = 16 << 20  # bounds the memory and the duration of one scan
 _FOLLOWED = 5_000  # records that are decoded before the caller can stop
-
-
-class Tail(NamedTuple):
-    """One client's part of the log after the store's position."""
-
-    records: list[Message | Event]
-    deduplication: dict[int, int]
-    """Its deduplication state after them (`contracts.client_offsets`)."""
 
 
 class OffsetRangeReader:

@@ -42,6 +42,9 @@ def run_inline(_executor, function, *args):
 class World:
     """One partition. It is also the forwarders' and relays' `BestEffortWriter`."""
 
+    recent_bytes = 30_000
+    """Room for one or two dozen records, so that loads come both from memory and from the log."""
+
     def __init__(self, store):
         self.store, self.log, self.edges = store, [], []
         self.in_transit = defaultdict(list)
@@ -70,7 +73,7 @@ class World:
         start = (
             self.store.partition_position(0) if has_store else Position(len(self.log), Repeats().to_json())
         )
-        cursor = PersistedLogCursor(0, start, Counters())
+        cursor = PersistedLogCursor(0, start, Counters(), self.recent_bytes)
         outlets = Outlets(TOPICS, self.services, self)
         end = len(self.log)
         self.forwarders.append(

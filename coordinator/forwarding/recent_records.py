@@ -1,0 +1,53 @@
+"""The latest records of one partition of `tbmq.msg.persisted`, by client. No I/O.
+
+A backlog is the store's part and the log's after it. Reading the latter from Kafka decodes every client's records.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from contracts.persisted_record import Event, Message
+
+MAX_BYTES = 64 << 20
+"""For all partitions together."""
+_SECONDS = (
+    30.0  # that a record is kept at least, if there is room; a working sink is two of its batches behind
+)
+_RECORD_BYTES = 1_200  # the memory of a decoded message and its usual headers
+_OFFSET_BYTES = 40
+
+
+class RecentRecords:
+    """It gets what the cursor has read, so without duplicates. The older of two halves is dropped as a whole."""
+
+    def __init__(self, start: int, max_bytes: int) -> None:
+        self.start = start
+        """It has every record from this offset up to the cursor."""
+        self._older: dict[str, list[Message | Event]] = {}
+        self._newer: defaultdict[str, list[Message | Event]] = defaultdict(list)
+        self._newer_start, self._newer_until = start, 0.0
+        self._room = self._half = max_bytes // 2
+
+    def add(self, record: Message | Event, size: int) -> None:
+        """Take the next record; `size` is that of its value and headers."""
+        self._newer[record.client_id].append(record)
+        self._room -= size + _RECORD_BYTES
+        if isinstance(record, Event):
+            self._room -= _OFFSET_BYTES * len(record.offsets)
+        if self._room < 0:
+            self._drop_older(record.offset + 1)
+
+    def tick(self, now: float, position: int) -> None:
+        """Drop old records; `position` is the cursor's."""
+        if now >= self._newer_until:
+            self._newer_until = now + _SECONDS
+            self._drop_older(position)
+
+    def of(self, client_id: str) -> list[Message | Event]:
+        """A new list of one client's records."""
+        return [*self._older.get(client_id, ()), *self._newer.get(client_id, ())]
+
+    def _drop_older(self, position: int) -> None:
+        self._older, self._newer, self._room = self._newer, defaultdict(list), self._half
+        self.start, self._newer_start = self._newer_start, position
