@@ -78,12 +78,13 @@ class Administration:
     http: httpx.Client
     """An authenticated client."""
 
-    def wait_for(self, sessions: int) -> dict[str, Any]:
-        """Return the cluster view once it has caught up with this many sessions; raises `LoadError` on timeout."""
+    def wait_for(self, sessions: int | None) -> dict[str, Any]:
+        """Return the cluster view once it has this many sessions, or has loaded; raises `LoadError` on timeout."""
         until = time.monotonic() + _SECONDS
         while time.monotonic() < until:
             view: dict[str, Any] = self.http.get("/view").json()
-            if view["state"] == "up" and view["sessions"] == sessions and not view["records_behind"]:
+            is_complete = sessions is None or (view["sessions"] == sessions and not view["records_behind"])
+            if view["state"] == "up" and is_complete:
                 return view
             time.sleep(0.05)
         raise LoadError(f"the admin server did not load {sessions} sessions in time")

@@ -59,6 +59,9 @@ def bench(
     fleet_release_pace: Annotated[
         int, _fleet_option("Devices a second in that comparison.", min=1)
     ] = _FLEET.release_pace,
+    fleet_stored: Annotated[
+        list[int] | None, _fleet_option("For `fleet-growth`: stored devices. Repeatable.", min=1)
+    ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="Smoke test at a tenth of the size.")] = False,
     out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
@@ -86,6 +89,7 @@ def bench(
             paces=paces_in(fleet_paces),
             release=fleet_release,
             release_pace=fleet_release_pace,
+            stored=tuple(fleet_stored or _FLEET.stored),
         )
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None

@@ -19,6 +19,7 @@ from bench.benches.edge_start import measure_edge_start
 from bench.benches.fanout import measure_fanout
 from bench.benches.filters import measure_filters
 from bench.benches.fleet import measure_fleet
+from bench.benches.fleet_growth import measure_fleet_growth
 from bench.benches.gateway_scaling import measure_gateway_scaling
 from bench.benches.hooks import measure_hooks
 from bench.benches.ingest import measure_ingest
@@ -64,6 +65,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "distant-kafka": measure_distant_kafka,
     "reconnect": measure_reconnect,
     "fleet": measure_fleet,
+    "fleet-growth": measure_fleet_growth,
     "stack": measure_stack,
     "slow-kafka": measure_slow_kafka,
     "overload": measure_overload,
@@ -106,5 +108,5 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
 }
 """All benches by name."""
 
-ONLY_BY_NAME = ("fleet", "soak")
+ONLY_BY_NAME = ("fleet", "fleet-growth", "soak")
 """The benches that a run of all leaves out."""

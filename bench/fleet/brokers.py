@@ -69,8 +69,10 @@ class FleetBroker(ABC):
 class StackBroker(FleetBroker):
     """Two gateways and one partition, as `sluicemq up` starts them, and the variant's edges."""
 
-    def __init__(self, folder: Path, variant: Variant, users: Sequence[str]) -> None:
-        """`users` get credentials if the variant has passwords."""
+    def __init__(
+        self, folder: Path, variant: Variant, users: Sequence[str], devices: int | None = None
+    ) -> None:
+        """`users` get credentials if the variant has passwords; `devices` is as for `sluicemq up`."""
         super().__init__()
         count = _GATEWAYS + variant.edges
         ports = _consecutive_ports(3 * count)
@@ -98,29 +100,34 @@ class StackBroker(FleetBroker):
             default_partitions=1,
             gateway_settings=settings,
             customize=self._with_tls_port,
+            devices=devices,
         )
-        self._stack: Stack
+        self.stack: Stack
 
     def start(self) -> None:
         """Also wait for the sink."""
-        self._stack = self._running.enter_context(embedded_stack(self._options))
-        self._stack.wait_ready("sink")
+        self.stack = self._running.enter_context(embedded_stack(self._options))
+        self.stack.wait_ready("sink")
 
     def processes(self) -> dict[int, str]:
         """Nodes of one role are one component."""
-        supervisor, roles = self._stack.supervisor, {"gw": "gateway"}
+        supervisor, roles = self.stack.supervisor, {"gw": "gateway"}
         kinds = {name: name.rstrip("0123456789") for name in supervisor.names}
         return {supervisor.pid(name): roles.get(kind, kind) for name, kind in kinds.items()}
 
     def kill_node(self) -> None:
         """SIGKILL the last node, and wait until the supervisor has brought it back."""
-        node = self._stack.mqtt[-1].node
-        self._stack.wait_restarted(node, self._stack.kill(node), _SECONDS_TO_RESTART)
+        node = self.stack.mqtt[-1].node
+        self.stack.wait_restarted(node, self.stack.kill(node), _SECONDS_TO_RESTART)
+
+    def kill_router(self) -> None:
+        """SIGKILL it; the supervisor brings it back."""
+        self.stack.kill("router")
 
     def restart_nodes(self) -> None:
         """SIGTERM each gateway and edge, once the one before it is ready again."""
-        for address in self._stack.mqtt:
-            self._stack.wait_restarted(address.node, self._stack.terminate(address.node), _SECONDS_TO_RESTART)
+        for address in self.stack.mqtt:
+            self.stack.wait_restarted(address.node, self.stack.terminate(address.node), _SECONDS_TO_RESTART)
 
     def _with_tls_port(self, part: Part) -> Part:
         if "--listen" not in part.command:

@@ -23,9 +23,9 @@ _READING_SECONDS = 60.0
 _TICK_SECONDS = 0.02
 
 
-def client_ids(name: str, size: int) -> list[str]:
+def client_ids(name: str, size: int, first: int = 0) -> list[str]:
     """The client ids of a fleet's devices."""
-    return [f"{name}-{number}" for number in range(size)]
+    return [f"{name}-{number}" for number in range(first, first + size)]
 
 
 class Device(Client):
@@ -80,8 +80,8 @@ class Device(Client):
 class Fleet:
     """The devices, and what they have seen. Create it in a running event loop, and `close` it."""
 
-    def __init__(self, name: str, size: int, listeners: Listeners, retries: Retries) -> None:
-        """`name` is the first level of the topics, and the prefix of the client ids."""
+    def __init__(self, name: str, size: int, listeners: Listeners, retries: Retries, first: int = 0) -> None:
+        """`name` is the first level of the topics, and the prefix of the client ids; their numbers begin at `first`."""
         self.name = name
         self.listeners = listeners
         self.retries = retries
@@ -93,7 +93,9 @@ class Fleet:
         self.receivers = defaultdict[bytes, set[int]](set)
         """By a command's key, the devices that have received it."""
         self.acknowledged_readings: set[bytes] = set()
-        self.devices = [Device(self, *numbered) for numbered in enumerate(client_ids(name, size))]
+        self.devices = [
+            Device(self, *numbered) for numbered in enumerate(client_ids(name, size, first), first)
+        ]
         self._reading = asyncio.create_task(self._send_readings())
 
     @property
@@ -108,8 +110,8 @@ class Fleet:
 
     def arrive_at(self, pace: float) -> None:
         """Start so many devices a second."""
-        for device in self.devices:
-            device.start(device.number / pace)
+        for turn, device in enumerate(self.devices):
+            device.start(turn / pace)
 
     def drop_links(self) -> None:
         """Close every socket without a DISCONNECT. The devices stay away until they arrive again."""
@@ -127,6 +129,6 @@ class Fleet:
             await asyncio.sleep(_TICK_SECONDS)
             due = (time.monotonic() - began_at) * size / _READING_SECONDS
             while turn < due:
-                if turn % size in self.present:
-                    self.devices[turn % size].send_reading(b"%0*d" % (KEY_BYTES, turn))
+                if (device := self.devices[turn % size]).number in self.present:
+                    device.send_reading(b"%0*d" % (KEY_BYTES, turn))
                 turn += 1

@@ -63,6 +63,8 @@ class FleetOptions:
     """The commit for the comparison `release`."""
     release_pace: int = 100
     """Devices a second; the release must be able to follow."""
+    stored: tuple[int, ...] = (15_000, 100_000, 1_000_000)
+    """The numbers of devices in the runs of `fleet-growth`."""
 
 
 def chosen(text: str, known: tuple[str, ...]) -> tuple[str, ...]:

@@ -23,7 +23,7 @@ from bench.load.process import LoadError
 
 STORMS = ("arrival", "return", "queued", "kill", "restart", "rolling")
 """The phases in which devices connect."""
-_FLEET, _WARM_UP_FLEET = "fleet", "warm-up"
+FLEET, _WARM_UP_FLEET = "fleet", "warm-up"
 _WARM_UP_SHARE, _WARM_UP_PACE = 15, 100  # a fifteenth of the fleet's size: 10 s for the JIT compilers
 _ARRIVAL_SECONDS = 5.0
 _AWAY_SECONDS = 5.0  # after the last PUBACK, for the wills and the sink
@@ -44,6 +44,8 @@ class Schedule:
     pace: int | None = None
     """Devices a second that arrive or return; None: all within 5 s."""
     quiet_seconds: float = 60.0
+    checks_statuses: bool = True
+    """That reads the statuses of all devices of the fleet's name."""
 
     @property
     def warm_up_devices(self) -> int:
@@ -54,14 +56,14 @@ class Schedule:
     def client_ids(self) -> list[str]:
         """Of all clients that will connect."""
         others = [backend.CLIENT_ID, statuses.CLIENT_ID, *bystander.CLIENT_IDS]
-        return client_ids(_FLEET, self.devices) + client_ids(_WARM_UP_FLEET, self.warm_up_devices) + others
+        return client_ids(FLEET, self.devices) + client_ids(_WARM_UP_FLEET, self.warm_up_devices) + others
 
 
 async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[[str], None]) -> RunOutcome:
     """Run the phases that a started broker can have, until devices are missing in one.
 
     Args:
-        broker: Only a `StackBroker` has the phases `kill` and `rolling`.
+        broker: Only a `StackBroker` has the phases `kill`, `rolling` and `router`.
         schedule: What the fleet does.
         on_line: Gets each phase's line as it ends, and then that of the losses.
 
@@ -73,7 +75,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
         with closing(Fleet(_WARM_UP_FLEET, schedule.warm_up_devices, broker.listeners, retries)) as others:
             others.arrive_at(_WARM_UP_PACE)
             await until(lambda: not others.missing, schedule.limit)
-        with closing(Fleet(_FLEET, schedule.devices, broker.listeners, retries)) as fleet:
+        with closing(Fleet(FLEET, schedule.devices, broker.listeners, retries)) as fleet:
             application = Backend(fleet)
             application.start()
             gc.freeze()  # or each full collection would walk all devices
@@ -117,10 +119,11 @@ class _Phases:
         if isinstance(broker, StackBroker):
             self.by_name["kill"] = lambda: self._measure_disruption(broker.kill_node)
             self.by_name["rolling"] = lambda: self._measure_disruption(broker.restart_nodes)
+            self.by_name["router"] = lambda: self._measure(lambda: self._command_after(broker.kill_router))
 
     async def run(self, name: str) -> PhaseOutcome:
         phase = await self.by_name[name]()
-        if name not in STORMS or phase.missing:
+        if name not in STORMS or phase.missing or not self._schedule.checks_statuses:
             return phase
         return replace(phase, wrong_statuses=await wrong_statuses(self._fleet, _SETTLE_SECONDS))
 
@@ -146,6 +149,10 @@ class _Phases:
 
     async def _command_each(self) -> Sequence[bytes]:
         return [self._backend.command_each()]
+
+    async def _command_after(self, disrupt: Callable[[], None]) -> Sequence[bytes]:
+        disrupt()
+        return await self._command_each()
 
     async def _drop_and_return(self) -> Sequence[bytes]:
         self._fleet.drop_links()

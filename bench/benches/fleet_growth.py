@@ -1,0 +1,91 @@
+"""A cluster with 100,000 and with 1,000,000 stored devices."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, replace
+from functools import partial
+
+from bench.environment import Environment
+from bench.figures import Figure, Result, at_least, at_most
+from bench.fleet.brokers import export_commit
+from bench.fleet.coordinator_start import Start, measure_starts
+from bench.fleet.growth import Growth, measure_growth
+from bench.fleet.phases import Schedule
+from bench.load.connections import allow_files
+from bench.load.process import ROOT
+
+_PHASES = ("quiet", "router", "kill", "restart")
+_OTHER_NODES_DEVICES = 100_000
+_OPEN_FILES = 20_000
+
+
+def measure_fleet_growth(environment: Environment) -> Result:
+    """Up to a million offline devices are stored, and 15,000 of them connect, through a restart and two kills."""
+
+    def show(stored: int, line: str) -> None:
+        environment.console.print(f"{stored:,} stored, {line}", highlight=False, markup=False, soft_wrap=True)
+
+    options, scale, folder = environment.fleet, environment.scale, environment.folder / "growth"
+    environment.stop_stack()
+    allow_files(_OPEN_FILES)
+    result = Result("fleet-growth", "Stored devices")
+    if "release" in options.comparisons:
+        sources = {"ours": ROOT, "release": export_commit(options.release, folder / "release")}
+        starts = measure_starts(folder, int(_OTHER_NODES_DEVICES * scale), sources)
+        result.figures += _start_figures(starts["ours"], starts["release"], options.release)
+    connected = max(1, int(options.devices * scale))
+    schedule = Schedule(connected, _PHASES, options.limit, quiet_seconds=60 * scale, checks_statuses=False)
+    grown = {}
+    for stored in sorted(max(connected, int(size * scale)) for size in options.stored):
+        environment.notify(f"storing {stored:,} devices")
+        own = replace(schedule, phases=("quiet",)) if stored == connected else schedule
+        grown[stored] = measure_growth(folder / str(stored), stored, own, partial(show, stored))
+        result.details[str(stored)] = asdict(grown[stored])
+        result.figures += _size_figures(stored, grown[stored])
+    if len(grown) > 1:
+        result.figures += _ratio_figures(grown)
+    return result
+
+
+def _start_figures(ours: tuple[Start, Start], release: tuple[Start, Start], commit: str) -> Iterator[Figure]:
+    name = "a coordinator with other nodes' devices"
+    grown, grown_before = (full.mib - empty.mib for empty, full in (ours, release))
+    yield Figure(f"{name}: more memory", grown, "MiB", at_most(20), {commit: grown_before})
+    note = f"{ours[0].seconds:.1f} s without them; CPU {ours[1].cpu_seconds:.1f} against {release[1].cpu_seconds:.1f} s"
+    yield Figure(
+        f"{name}: start",
+        ours[1].seconds,
+        "s",
+        at_most(0.3 * release[1].seconds),
+        {commit: release[1].seconds},
+        note,
+    )
+
+
+def _size_figures(stored: int, growth: Growth) -> Iterator[Figure]:
+    title, run = f"{stored:,} stored", growth.run
+    yield Figure(f"{title}: start", growth.start_seconds, "s")
+    for name, phase in run.phases.items():
+        if name != "quiet":
+            yield Figure(f"{title}: {name}", phase.seconds, "s", note=phase.attempts_text)
+        yield Figure(f"{title}: longest stall in {name}", growth.stalls[name], "s", at_most(0.25))
+    missing = sum(phase.missing for phase in run.phases.values())
+    lost = run.lost_readings + (run.lost_commands or 0) + growth.undelivered
+    yield Figure(f"{title}: devices missing", missing, "", at_most(0))
+    yield Figure(f"{title}: acknowledged messages lost", lost, "", at_most(0))
+    yield Figure(f"{title}: rollovers since the last start", growth.rollovers, "", at_least(1))
+    yield Figure(f"{title}: status is healthy", growth.is_healthy, "", at_least(1))
+    yield from (Figure(f"{title}: memory of {name}", mib, "MiB") for name, mib in growth.mib.items())
+    yield from (Figure(f"{title}: {name}", seconds, "s") for name, seconds in growth.tools.items())
+
+
+def _ratio_figures(grown: Mapping[int, Growth]) -> Iterator[Figure]:
+    smallest, (smaller, largest) = min(grown), sorted(grown)[-2:]
+    title, limit = f"{largest:,} against {smaller:,}", at_most(1.2 * largest / smaller)
+    large, small = grown[largest], grown[smaller]
+    yield Figure(f"{title}: start", large.start_seconds / small.start_seconds, "×", limit)
+    yield Figure(f"{title}: memory", sum(large.mib.values()) / sum(small.mib.values()), "×", limit)
+    if (quiet := large.run.completed("quiet")) and (base := grown[smallest].run.completed("quiet")):
+        ratio = quiet.total_cpu_ms / base.total_cpu_ms
+        yield Figure(f"{largest:,} against {smallest:,}: CPU of the quiet minute", ratio, "×", at_most(1.5))

@@ -1,0 +1,75 @@
+"""What a coordinator pays at its start for the subscriptions of other nodes' devices."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from admin.kafka_topics import topic_administration
+from admin.stack import gateway
+from admin.stack.kafka import running_kafka
+from admin.stack.supervisor import Supervisor
+from bench.fleet.phases import FLEET
+from bench.fleet.stored import NODES, TOPICS, StoredFleet, create_topics
+from bench.processes import resident_bytes, tree_cpu_seconds
+from contracts import state_record
+from contracts.state_record import GatewayState, RouterSeen
+from contracts.wall_clock import epoch_ms
+from kafkaio.clients import new_producer
+from kafkaio.offsets import Offsets
+
+_NODE = "coordinator1"
+
+
+@dataclass(frozen=True)
+class Start:
+    """Until a coordinator is ready."""
+
+    seconds: float
+    cpu_seconds: float
+    mib: float
+
+
+def measure_starts(folder: Path, devices: int, sources: Mapping[str, Path]) -> dict[str, tuple[Start, Start]]:
+    """By source tree, the start in an empty cluster and the one with the devices. No router runs."""
+    with running_kafka(folder / "kafka") as (broker, _):
+        kafka = broker.bootstrap
+        create_topics(kafka, None)
+        with topic_administration(kafka) as administration:
+            administration.create(TOPICS.of_node(_NODE))
+        empty = {name: _start(folder, kafka, source) for name, source in sources.items()}
+        fleet = StoredFleet(kafka, FLEET, devices)
+        fleet.write_subscriptions()
+        fleet.flush()
+        _report_gateways(kafka)
+        return {name: (empty[name], _start(folder, kafka, source)) for name, source in sources.items()}
+
+
+def _start(folder: Path, kafka: str, source: Path) -> Start:
+    part = gateway.coordinator_part(_NODE, kafka)
+    # With -P, the working directory does not hide the source tree.
+    command, environment = (
+        [part.command[0], "-P", *part.command[1:]],
+        {**part.environment, "PYTHONPATH": str(source)},
+    )
+    with Supervisor(folder / "logs") as supervisor:
+        began_at = time.monotonic()
+        supervisor.start(replace(part, command=command, environment=environment))
+        supervisor.wait_for(_NODE, gateway.COORDINATING, gateway.SECONDS_TO_START)
+        seconds, pid = time.monotonic() - began_at, supervisor.pid(_NODE)
+        return Start(seconds, tree_cpu_seconds(pid), resident_bytes(pid) / (1 << 20))
+
+
+def _report_gateways(kafka: str) -> None:
+    """Write the last status reports of the devices' gateways, which had seen the router's table at the log's end."""
+    table = tuple(Offsets(kafka).ends(TOPICS.subscriptions).values())
+    producer, now_ms = new_producer(kafka), epoch_ms()
+    for node in NODES:
+        state = GatewayState(
+            node, now_ms, 5.0, node, now_ms, is_stopped=True, router=RouterSeen(table_version=table)
+        )
+        key, value = state_record.encode(state)
+        producer.produce(TOPICS.states, value, key)
+    producer.flush()
