@@ -20,6 +20,7 @@ from contracts.record_sizes import (
     required_record_bytes,
     sized_for,
 )
+from contracts.sizing import client_partitions
 from contracts.topic_overrides import TopicOverrides
 from kafkaio.admin.topic_admin import TopicState
 from sluicemq.formats.errors import ContractError
@@ -43,7 +44,10 @@ def is_marker_retention(topic: str, setting: str) -> bool:
 
 
 def shared_topics(
-    names: KafkaTopics, found: Mapping[str, TopicState], partitions: int = DEFAULT_PARTITIONS
+    names: KafkaTopics,
+    found: Mapping[str, TopicState],
+    partitions: int = DEFAULT_PARTITIONS,
+    devices: int | None = None,
 ) -> list[KafkaTopic]:
     """The shared topics, with the partition counts that the cluster already uses.
 
@@ -51,6 +55,7 @@ def shared_topics(
         names: The cluster's topic names.
         found: The topics that exist.
         partitions: Of `tbmq.msg.all`, if it does not exist.
+        devices: What the session and persisted topics are sized for, if they do not exist.
     """
     deciding = {
         "publish_partitions": names.publishes,
@@ -61,7 +66,8 @@ def shared_topics(
         "retained_partitions": names.retained,
     }
     counts = {argument: found[name].partitions for argument, name in deciding.items() if name in found}
-    return names.shared(**{"publish_partitions": partitions} | counts)
+    new = dict.fromkeys(("session_partitions", "persisted_partitions"), client_partitions(devices))
+    return names.shared(**new | {"publish_partitions": partitions} | counts)
 
 
 @dataclass(frozen=True)

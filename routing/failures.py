@@ -12,6 +12,7 @@ _FENCED = re.compile(rf"{FENCED} \d+:\d+")
 _MISSING_TOPIC = re.compile(r"Topic (\S+) not present in metadata after")
 _EXPIRED = re.compile(r"Expiring \d+ record\(s\) for (\S+)-\d+:")
 _TOO_LARGE = re.compile(r"RecordTooLargeException|RecordBatchTooLargeException")
+_OUT_OF_MEMORY = re.compile(r"OutOfMemoryError|Not enough memory to build|[Cc]an't acquire \d+ bytes memory")
 _PYTHON_ERROR = re.compile(r'^( *)  File ".*\n(?:\1 .*\n)*\1(\S.*)', re.M)
 """The frames of a traceback, and the exception after them."""
 _OWN_ERROR = re.compile(r"^(?:routing|kafkaio)\.errors\.\w+: ")
@@ -40,6 +41,11 @@ class Failure:
     def is_too_large(self) -> bool:
         """Whether a record was too large for Kafka."""
         return _TOO_LARGE.search(self.text) is not None
+
+    @property
+    def is_out_of_memory(self) -> bool:
+        """Whether the heap of the driver or an executor was too small."""
+        return _OUT_OF_MEMORY.search(self.text) is not None
 
     @property
     def is_fenced(self) -> bool:

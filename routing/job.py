@@ -47,6 +47,7 @@ from routing.supervision.jvm import JVM_ERRORS, Jvm
 from routing.supervision.observed import observed
 from routing.supervision.overlap import PreparedQuery
 from routing.supervision.planning import QueryPlan
+from routing.supervision.router_stats import RouterStats
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.survey import read_table
 from routing.transforms.drops import Keep, reported_to, uncounted
@@ -348,6 +349,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         keep_warm=lambda plan: rehearse(spark, settings, plan),
         hooks=hooks,
         drop_log=drop_log,
+        stats=RouterStats(heap_mib=jvm.heap_mib()),
     )
     return supervisor
 

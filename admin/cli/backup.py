@@ -15,7 +15,14 @@ from admin.backup import folder, restoring, saving
 from admin.backup.folder import Manifest
 from admin.cli.console import notify, out
 from admin.cli.identity_database import OptionalDatabaseUrl, open_or_create, plain_errors
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import (
+    Devices,
+    KafkaConfig,
+    KafkaServers,
+    TopicPrefix,
+    checked_connection,
+    topic_names,
+)
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_topics import AUTOMATIC
@@ -83,6 +90,7 @@ def restore(
     database_only: Annotated[
         bool, typer.Option("--database-only", help="Restore only the identity database, without Kafka.")
     ] = False,
+    devices: Devices = None,
 ) -> None:
     """Fill an empty cluster from a backup. After an interruption, run it again; until then, no node starts."""
     if database_only:
@@ -92,7 +100,7 @@ def restore(
     with _opened(store, topics.prefix, database) as (sessions, identity):
         replication = replication_factor or AUTOMATIC
         manifest = restoring.restore(
-            directory, connection, topics, sessions, identity, partitions, replication, notify
+            directory, connection, topics, sessions, identity, partitions, replication, notify, devices
         )
     out.print(f"Restored {_summary(manifest)}.")
     if folder.IDENTITY not in manifest.files:

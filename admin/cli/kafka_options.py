@@ -52,6 +52,15 @@ TopicPrefix = Annotated[
     str,
     typer.Option("--topic-prefix", envvar="TB_KAFKA_TOPIC_PREFIX", help="Prefix of all Kafka topic names."),
 ]
+Devices = Annotated[
+    int | None,
+    typer.Option(
+        min=0,
+        envvar="SLUICEMQ_DEVICES",
+        help="Size for this many devices: a new cluster's session and persisted partitions, and the router's heap.",
+        show_default="about 100000",
+    ),
+]
 TopicConfig = Annotated[
     list[str] | None,
     typer.Option(

@@ -8,11 +8,12 @@ from typing import Annotated
 
 import typer
 
+from admin.cli.kafka_options import Devices
 from admin.errors import AdminError, UsageError
 from admin.stack.spark_submit import require_spark
 from admin.stack.submission import Job, build_submission, has_remote_driver, job_help
 from admin.stack.submit_arguments import split_arguments
-from configuration.startup import configured_flag, load_configuration
+from configuration.startup import configured_flag, configured_text, load_configuration
 
 CONTEXT_SETTINGS = {"allow_extra_args": True, "ignore_unknown_options": True}
 
@@ -26,6 +27,7 @@ def submit(
     show_help: Annotated[
         bool, typer.Option("--help", help="Show this message, or after a job's name that job's options.")
     ] = False,
+    devices: Devices = None,
 ) -> None:
     """Run a Spark job with spark-submit, on this machine or on a cluster.
 
@@ -44,7 +46,11 @@ def submit(
         typer.echo(context.get_help())
         return
     require_spark()
-    submission = job_help(job) if show_help else build_submission(job, _configured(job, context.args))
+    if show_help:
+        submission = job_help(job)
+    else:
+        words = _configured(job, context.args)
+        submission = build_submission(job, words, _devices() if devices is None else devices)
     if print_only:
         typer.echo(submission.shell_line())
         return
@@ -66,3 +72,11 @@ def _configured(job: Job, words: list[str]) -> list[str]:
     names = {Job.ARCHIVE: ("archive", "format"), Job.SINKS: ("archive", "archive_format")}.get(job, ())
     flags = {f"--{name.replace('_', '-')}": value for name in names for value in configured_flag(job, name)}
     return [*words, *(f"{flag}={value}" for flag, value in flags.items() if not given.job_option(flag))]
+
+
+def _devices() -> int | None:
+    """That of the job's `--config`, which is read after this command's own options."""
+    given = configured_text("SLUICEMQ_DEVICES")
+    if given is not None and not given.isdecimal():
+        raise UsageError(f"devices is {given!r}: give a whole number.")
+    return None if given is None else int(given)

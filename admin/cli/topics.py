@@ -10,6 +10,7 @@ from rich.table import Column, Table
 
 from admin.cli.console import notify, out
 from admin.cli.kafka_options import (
+    Devices,
     KafkaConfig,
     KafkaServers,
     TopicConfig,
@@ -29,6 +30,7 @@ from admin.topic_ordering import establish_rules, require_rules
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
+from contracts.sizing import client_partitions
 from identity.changes import record_change
 from kafkaio.ordering import read_rules
 from sluicemq.formats.errors import ContractError
@@ -54,11 +56,20 @@ Partitions = Annotated[
     ),
 ]
 SubscriptionPartitions = Annotated[int, typer.Option(min=1, help="Partitions of the subscription log.")]
+_BY_DEVICES = "the current count; for a new cluster 4, or what --devices needs"
 SessionPartitions = Annotated[
-    int, typer.Option(min=1, help="Partitions of the session topics, the inbox and the edge leases.")
+    int | None,
+    typer.Option(
+        min=1,
+        help="Partitions of the session topics, the inbox and the edge leases.",
+        show_default=_BY_DEVICES,
+    ),
 ]
 PersistedPartitions = Annotated[
-    int, typer.Option(min=1, help="Partitions of the message topic for persistent sessions.")
+    int | None,
+    typer.Option(
+        min=1, help="Partitions of the message topic for persistent sessions.", show_default=_BY_DEVICES
+    ),
 ]
 SharePartitions = Annotated[
     int, typer.Option(min=1, help="Partitions of the message topic for share groups.")
@@ -94,8 +105,8 @@ def create(
     node: Nodes = None,
     partitions: Partitions = None,
     subscription_partitions: SubscriptionPartitions = 2,
-    session_partitions: SessionPartitions = 4,
-    persisted_partitions: PersistedPartitions = 4,
+    session_partitions: SessionPartitions = None,
+    persisted_partitions: PersistedPartitions = None,
     share_partitions: SharePartitions = 4,
     replication_factor: Annotated[
         int | None,
@@ -110,6 +121,7 @@ def create(
     ordering_rule: OrderingRule = None,
     max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
     role: Role = "combined",
+    devices: Devices = None,
 ) -> None:
     """Create the topics that are missing, and leave the others unchanged.
 
@@ -118,9 +130,16 @@ def create(
     """
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
-    counts = subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
-        topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
+        topics = names.shared(
+            partitions or _partitions(administration, names.publishes, DEFAULT_PARTITIONS),
+            subscription_partitions,
+            session_partitions
+            or _partitions(administration, names.session_requests, client_partitions(devices)),
+            persisted_partitions or _partitions(administration, names.persisted, client_partitions(devices)),
+            share_partitions,
+        )
+        topics += node_topics
         created = establish_rules(administration, names, rules, replication_factor or AUTOMATIC)
         try:
             created += administration.create(topics, replication_factor or AUTOMATIC, max_packet_size)
@@ -145,8 +164,8 @@ def check(
     node: Nodes = None,
     partitions: Partitions = None,
     subscription_partitions: SubscriptionPartitions = 2,
-    session_partitions: SessionPartitions = 4,
-    persisted_partitions: PersistedPartitions = 4,
+    session_partitions: SessionPartitions = None,
+    persisted_partitions: PersistedPartitions = None,
     share_partitions: SharePartitions = 4,
     replication_factor: ReplicationFactor = None,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
@@ -154,13 +173,21 @@ def check(
     ordering_rule: OrderingRule = None,
     max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
     role: Role = "combined",
+    devices: Devices = None,
 ) -> None:
     """Check partitions, replication and settings of all topics under the prefix; exit status 1 if any differ."""
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
-    counts = subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
-        topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
+        topics = names.shared(
+            partitions or _partitions(administration, names.publishes, DEFAULT_PARTITIONS),
+            subscription_partitions,
+            session_partitions
+            or _partitions(administration, names.session_requests, client_partitions(devices)),
+            persisted_partitions or _partitions(administration, names.persisted, client_partitions(devices)),
+            share_partitions,
+        )
+        topics += node_topics
         audit = _audit(administration, names, replication_factor, max_packet_size)
         if names.states in audit.found:
             notify(_rules_line(administration, names, rules))
@@ -230,9 +257,9 @@ def describe(
 app.command()(acls)
 
 
-def _publish_partitions(administration: TopicAdministration, names: KafkaTopics) -> int:
-    existing = administration.existing([names.publishes])
-    return existing[0].partitions if existing else DEFAULT_PARTITIONS
+def _partitions(administration: TopicAdministration, topic: str, if_new: int) -> int:
+    existing = administration.existing([topic])
+    return existing[0].partitions if existing else if_new
 
 
 def _rules_line(

@@ -16,6 +16,7 @@ import typer
 from admin.cli.console import notify
 from admin.cli.identity_database import OptionalDatabaseUrl
 from admin.cli.kafka_options import (
+    Devices,
     ExistingKafka,
     KafkaConfig,
     TopicConfig,
@@ -194,10 +195,9 @@ def up(
     ] = None,
     router_heap: Annotated[
         int | None,
-        typer.Option(
-            min=480, help="The router's heap in MiB; a million routes need 2048.", show_default="640"
-        ),
+        typer.Option(min=480, help="The router's heap in MiB.", show_default="640, or what --devices needs"),
     ] = None,
+    devices: Devices = None,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -247,6 +247,7 @@ def up(
         coordinators=coordinators,
         routers=routers,
         router_heap=router_heap,
+        devices=devices,
         integrations=integrations,
         router_options=(
             *(("--hooks", str(hooks.absolute())) if hooks else ()),

@@ -39,6 +39,7 @@ from admin.topic_audit import DEFAULT_PARTITIONS
 from configuration.startup import configured_text
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
+from contracts.sizing import router_memory
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
@@ -125,7 +126,9 @@ class StackOptions:
     router_options: tuple[str, ...] = ()
     """More options of routing/job.py, such as `--hooks`."""
     router_heap: int | None = field(default=None, kw_only=True)
-    """Each router's heap in MiB; None for that of spark-defaults.conf."""
+    """Each router's heap in MiB; None for what `devices` need."""
+    devices: int | None = field(default=None, kw_only=True)
+    """How many devices to size the routers and new topics for."""
     integrations: Path | None = None
     """An integrations file. The stack is ready once each integration has made its first attempt."""
 
@@ -351,6 +354,7 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
             options.default_partitions,
             options.ordering_rules,
             _max_packet_size(options),
+            options.devices,
         )
 
     if options.kafka:
@@ -477,10 +481,11 @@ class _Launcher:
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options, bootstrap = self.options, self.kafka.connection.bootstrap
         job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
-        arguments = job_options + options.router_options
-        part = router_part(
-            self.data, bootstrap, self.partitions, arguments, cluster, name, options.router_heap
+        arguments, heap = (
+            job_options + options.router_options,
+            options.router_heap or router_memory(options.devices),
         )
+        part = router_part(self.data, bootstrap, self.partitions, arguments, cluster, name, heap)
         # A starting JVM would take the CPU that the standby needs for its takeover.
         self.start(replace(part, restart_delay=router.SECONDS_TO_TAKE_OVER) if options.routers > 1 else part)
 

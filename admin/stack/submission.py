@@ -22,6 +22,7 @@ from admin.stack.spark_submit import (
     spark_environment,
 )
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
+from contracts.sizing import router_memory
 from sluicemq.formats.archive import ArchiveFormat
 
 
@@ -77,13 +78,14 @@ class Submission:
         return " ".join([*variables, shlex.join(self.command)])
 
 
-def build_submission(job: Job, words: Sequence[str]) -> Submission:
+def build_submission(job: Job, words: Sequence[str], devices: int | None = None) -> Submission:
     """Return how to submit a job, downloading the jars it needs on first use.
 
     Args:
         job: The job.
         words: Options of spark-submit and of the job, in any order. They override the defaults chosen here,
             which override the cluster's own spark-defaults.conf.
+        devices: How many to size a router's heap for.
 
     Raises:
         UsageError: An option or SPARK_HOME is invalid.
@@ -102,6 +104,8 @@ def build_submission(job: Job, words: Sequence[str]) -> Submission:
     # A job can set the level only once Spark has started, and logged dozens of lines.
     defaults["spark.log.level"] = cluster.get("spark.log.level", "WARN")
     defaults |= _java_options(cluster, given)
+    if job is Job.ROUTER and (heap := router_memory(devices)):
+        defaults |= dict.fromkeys(("spark.driver.memory", "spark.executor.memory"), f"{heap}m")
     if master.startswith("spark://"):
         # Otherwise the first application takes every slot of a standalone cluster.
         defaults["spark.cores.max"] = str(job.slots)

@@ -25,6 +25,8 @@ class SharedSection(Section):
     """Prefix of all Kafka topic names and Redis keys."""
     topic_config: Annotated[str, Env(separator=";", clearable=True)] = ""
     """Overrides of Kafka topic settings, separated by `;`."""
+    devices: Annotated[int, Field(ge=0)] = 0
+    """How many devices to size for: sets the router's heap, and a new cluster's session and persisted partitions."""
     database: Annotated[SecretStr | None, Env(security=True)] = None
     """URL of the identity database: `sqlite:///file`, `postgresql://user:password@host/database` or `mysql://…`."""
     store: Annotated[

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+from contracts.sizing import ROUTES_PER_DEVICE
 from routing.supervision.router_stats import STANDBY
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
@@ -67,6 +68,17 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
             return None
         return Failure(f"rollovers keep failing: {stats.last_failure}")
 
+    def memory() -> Failure | None:
+        stats = supervisor.stats
+        if not stats.is_out_of_memory and stats.heap_ratio <= 1:
+            return None
+        state = "has run out of memory" if stats.is_out_of_memory else "is getting too small"
+        return Failure(
+            f"the heap of {stats.heap_mib:,} MiB {state} with {stats.routes:,} routes: raise SLUICEMQ_DEVICES"
+            f" (--devices) to {2 * max(stats.routes // ROUTES_PER_DEVICE, 100_000):,}, or else spark.driver.memory and"
+            " spark.executor.memory"
+        )
+
     def hooks() -> Failure | None:
         error = supervisor.hooks.error if supervisor.hooks else None
         return (
@@ -81,6 +93,7 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         "routing": routing,
         "targets": targets,
         "rollover": rollover,
+        "memory": memory,
         "hooks": hooks,
         "drops": drops,
     }

@@ -25,7 +25,8 @@ class Jvm:
 
     def __init__(self, spark: SparkSession) -> None:
         self._view: Any = spark._jvm
-        self._is_stopped = spark.sparkContext._jsc.sc().isStopped
+        self._context = spark.sparkContext._jsc.sc()
+        self._is_stopped = self._context.isStopped
         self.is_gone = False
         self._asked_at = math.inf
 
@@ -33,6 +34,12 @@ class Jvm:
     def is_awaited(self) -> bool:
         """Whether `is_alive` has been waiting for long. A JVM that is short of CPU answers late, but it answers."""
         return time.monotonic() - self._asked_at > _ANSWER_SECONDS
+
+    def heap_mib(self) -> int:
+        """The smaller of its heap and that of the executors, which also hold the route table."""
+        runtime = self._view.java.lang.Runtime.getRuntime()
+        own = int(runtime.maxMemory()) >> 20
+        return own if self._context.isLocal() else min(own, int(self._context.executorMemory()))
 
     def is_alive(self) -> bool:
         """Whether the JVM and its SparkContext run; blocks while the JVM is frozen."""

@@ -22,7 +22,7 @@ PREFIX = "sluicemq_router_"
 _SECONDS = (0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 
 
-class _RoleCollector(Collector):
+class _StatsCollector(Collector):
     def __init__(self, stats: RouterStats) -> None:
         self._stats = stats
 
@@ -34,6 +34,16 @@ class _RoleCollector(Collector):
             f"{PREFIX}standby", "1 on a router that is ready to take over.", stats.state == STANDBY
         )
         yield CounterMetricFamily(f"{PREFIX}takeovers", "Takeovers from another router.", stats.takeovers)
+        yield GaugeMetricFamily(
+            f"{PREFIX}heap_ratio",
+            "The heap that the route table should have, divided by the router's.",
+            stats.heap_ratio,
+        )
+        yield GaugeMetricFamily(
+            f"{PREFIX}out_of_memory",
+            "1 from a lack of memory until a rollover succeeds.",
+            stats.is_out_of_memory,
+        )
 
 
 class RouterMetrics:
@@ -41,7 +51,8 @@ class RouterMetrics:
 
     def __init__(self, stats: RouterStats | None = None) -> None:
         registry = self.registry = process_registry("router")
-        registry.register(_RoleCollector(stats or RouterStats()))
+        self._stats = stats or RouterStats()
+        registry.register(_StatsCollector(self._stats))
         self.drops = DropTally()
         registry.register(self.drops)
         self.generation = _gauge(registry, "generation", "Number of the current generation.")
@@ -94,6 +105,7 @@ class RouterMetrics:
 
     def surveyed(self, survey: Survey) -> None:
         """Record the table's size and version for the next plan."""
+        self._stats.routes = survey.routes
         self._routes.set(survey.routes)
         self._shapes.set(len(survey.shapes))
         for partition, version in survey.versions.items():

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from contracts.sizing import router_heap_mib
 from contracts.wall_clock import epoch_ms
 
 STARTING, STANDBY, RUNNING, ROLLING_OVER = "starting", "standby", "running", "rolling_over"
@@ -41,7 +42,18 @@ class RouterStats:
     """Set when something has happened; the status reporter clears it."""
     is_active: bool = False
     takeovers: int = 0
+    heap_mib: int = 0
+    """The smaller of the driver's and the executors'; 0 if it is unknown."""
+    routes: int = 0
+    """In the latest table."""
+    is_out_of_memory: bool = False
+    """Whether a query has failed for that since the last rollover that succeeded."""
     _rollover_began_at: float = 0.0
+
+    @property
+    def heap_ratio(self) -> float:
+        """The heap that the table should have, divided by the one that it has."""
+        return router_heap_mib(self.routes) / self.heap_mib if self.heap_mib else 0.0
 
     def enter(self, state: str) -> None:
         """Change the state. `STANDBY` gives up the active role."""
@@ -80,7 +92,7 @@ class RouterStats:
             self.postponed_rollovers += 1
         else:
             self.rollovers += 1
-            self.failed_rollovers = 0
+            self.failed_rollovers, self.is_out_of_memory = 0, False
             self.last_rollover_ms = round(1000 * (time.monotonic() - self._rollover_began_at))
             self.routed = routed
         self.enter(RUNNING)

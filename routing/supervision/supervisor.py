@@ -345,6 +345,7 @@ class Supervisor:
                 "Rollover failed; generation %d continues: %s", self.plan.generation.number, failure.summary
             )
             self.stats.rollover_failed(failure.summary)
+            self.stats.is_out_of_memory |= failure.is_out_of_memory
             self._planner.avoid(failure)
         seconds = time.monotonic() - began_at
         self._stale_check_at = time.monotonic() + (
@@ -421,6 +422,7 @@ class Supervisor:
             return
         self.metrics.failures.inc()
         self.stats.query_ended(failure.summary)
+        self.stats.is_out_of_memory |= failure.is_out_of_memory
         if self._planner.avoid(failure):
             return
         _log.error("The query failed: %s", failure.summary)

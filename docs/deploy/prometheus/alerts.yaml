@@ -147,6 +147,21 @@ groups:
         annotations:
           summary: The router has not rolled over for an hour
           description: Pending routes accumulate and slow down publishing. See the router's log; the usual cause is too few task slots.
+      - alert: SluiceMQRouterHeapIsSmall
+        expr: sluicemq_router_heap_ratio > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: the route table is outgrowing the heap"
+          description: Raise SLUICEMQ_DEVICES and restart the router. sluicemq status suggests a value.
+      - alert: SluiceMQRouterIsOutOfMemory
+        expr: sluicemq_router_out_of_memory == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }}: the route table no longer fits into the heap"
+          description: Raise SLUICEMQ_DEVICES and restart the router. Until then, new subscriptions slow down the gateways.
       - alert: SluiceMQRouterQueriesFail
         expr: increase(sluicemq_router_query_failures_total[15m]) > 3
         labels:

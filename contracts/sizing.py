@@ -1,0 +1,32 @@
+"""What a cluster needs for a number of devices (docs/sizing.md)."""
+
+from __future__ import annotations
+
+ROUTES_PER_DEVICE = 4
+"""Of a persistent session with two subscriptions of its own at QoS 1."""
+DEFAULT_HEAP_MIB = 640
+"""The router's in spark-defaults.conf."""
+
+_BASE_HEAP_MIB = 256
+_ROUTE_BYTES = 900  # about twice what a rollover needs, which holds two tables
+_FEWEST_PARTITIONS, _MOST_PARTITIONS = 4, 1_024
+_DEVICES_PER_PARTITION = 32_000  # an owner loads so many sessions in a second or two
+
+
+def router_heap_mib(routes: int) -> int:
+    """The heap that leaves a router with this many routes room to grow."""
+    return _BASE_HEAP_MIB + (routes * _ROUTE_BYTES >> 20)
+
+
+def router_memory(devices: int | None) -> int | None:
+    """MiB for a router's driver and each executor; None if the defaults are enough."""
+    heap = router_heap_mib((devices or 0) * ROUTES_PER_DEVICE)
+    return heap if heap > DEFAULT_HEAP_MIB else None
+
+
+def client_partitions(devices: int | None) -> int:
+    """Of the session topics and of `tbmq.msg.persisted` in a new cluster."""
+    count = _FEWEST_PARTITIONS
+    while count * _DEVICES_PER_PARTITION < (devices or 0) and count < _MOST_PARTITIONS:
+        count *= 2
+    return count
