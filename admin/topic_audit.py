@@ -20,7 +20,6 @@ from contracts.record_sizes import (
     required_record_bytes,
     sized_for,
 )
-from contracts.sizing import client_partitions
 from contracts.topic_overrides import TopicOverrides
 from kafkaio.admin.topic_admin import TopicState
 from sluicemq.formats.errors import ContractError
@@ -47,7 +46,7 @@ def shared_topics(
     names: KafkaTopics,
     found: Mapping[str, TopicState],
     partitions: int = DEFAULT_PARTITIONS,
-    devices: int | None = None,
+    client_partitions: int | None = None,
 ) -> list[KafkaTopic]:
     """The shared topics, with the partition counts that the cluster already uses.
 
@@ -55,7 +54,7 @@ def shared_topics(
         names: The cluster's topic names.
         found: The topics that exist.
         partitions: Of `tbmq.msg.all`, if it does not exist.
-        devices: What the session and persisted topics are sized for, if they do not exist.
+        client_partitions: Of the session topics and `tbmq.msg.persisted`, if they do not exist; None for the default.
     """
     deciding = {
         "publish_partitions": names.publishes,
@@ -66,8 +65,10 @@ def shared_topics(
         "retained_partitions": names.retained,
     }
     counts = {argument: found[name].partitions for argument, name in deciding.items() if name in found}
-    new = dict.fromkeys(("session_partitions", "persisted_partitions"), client_partitions(devices))
-    return names.shared(**new | {"publish_partitions": partitions} | counts)
+    new = {"publish_partitions": partitions}
+    if client_partitions:
+        new |= dict.fromkeys(("session_partitions", "persisted_partitions"), client_partitions)
+    return names.shared(**new | counts)
 
 
 @dataclass(frozen=True)

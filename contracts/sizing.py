@@ -25,7 +25,7 @@ def router_memory(devices: int | None) -> int | None:
 
 
 def client_partitions(devices: int | None) -> int:
-    """Of the session topics and of `tbmq.msg.persisted` in a new cluster."""
+    """Of the session topics and of `tbmq.msg.persisted` in a new cluster, which can then use as many coordinators."""
     count = _FEWEST_PARTITIONS
     while count * _DEVICES_PER_PARTITION < (devices or 0) and count < _MOST_PARTITIONS:
         count *= 2

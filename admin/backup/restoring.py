@@ -70,7 +70,7 @@ def restore(
     partitions: int | None,
     replication: int,
     notify: Notify,
-    devices: int | None = None,
+    client_partitions: int | None = None,
 ) -> Manifest:
     """Fill an empty cluster from a backup, or complete an interrupted restore of it.
 
@@ -86,7 +86,7 @@ def restore(
         partitions: Of `tbmq.msg.all`; None for the default, or what it has.
         replication: As for `TopicAdministration.create`.
         notify: Receives progress and warnings.
-        devices: What new session and persisted topics are sized for.
+        client_partitions: Of the session topics and `tbmq.msg.persisted`, if they do not exist.
 
     Raises:
         AdminError: It was rejected, or failed and can be repeated.
@@ -104,7 +104,7 @@ def restore(
             database = None
         target.check(partitions, store, database)
         with recorded(f"Restored the backup in {path.absolute()}", backup=backup.manifest.id), admin_errors():
-            rules = target.begin(partitions, devices, replication, notify)
+            rules = target.begin(partitions, client_partitions, replication, notify)
             ClockWatch(kafka, topics).check()  # Kafka's retention counts from the records' timestamps
             if database is not None:
                 restore_database(backup, database)

@@ -79,13 +79,13 @@ class Target:
             )
 
     def begin(
-        self, partitions: int | None, devices: int | None, replication: int, notify: Notify
+        self, partitions: int | None, client_partitions: int | None, replication: int, notify: Notify
     ) -> OrderingRules:
         """Create the missing topics, and mark the cluster as incomplete. Returns its ordering rules."""
         administration, topics, manifest = self._administration, self._topics, self._manifest
         saved = OrderingRules(tuple(manifest.ordering_rules))
         establish_rules(administration, topics, None if self._found else saved, replication)
-        wanted = shared_topics(topics, self._found, partitions or DEFAULT_PARTITIONS, devices)
+        wanted = shared_topics(topics, self._found, partitions or DEFAULT_PARTITIONS, client_partitions)
         administration.create([one for one in wanted if one.name == topics.states], replication)
         agreement = Agreement(self._log.read())
         for name, value in {RESTORE: manifest.id, **manifest.settings}.items():

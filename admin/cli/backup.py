@@ -16,6 +16,7 @@ from admin.backup.folder import Manifest
 from admin.cli.console import notify, out
 from admin.cli.identity_database import OptionalDatabaseUrl, open_or_create, plain_errors
 from admin.cli.kafka_options import (
+    ClientPartitions,
     Devices,
     KafkaConfig,
     KafkaServers,
@@ -27,6 +28,7 @@ from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_topics import AUTOMATIC
 from admin.topic_audit import DEFAULT_PARTITIONS
+from contracts import sizing
 from identity.database import Database
 from identity.engine import is_new, location
 from identity.models import CredentialsRow, UserRow
@@ -91,6 +93,7 @@ def restore(
         bool, typer.Option("--database-only", help="Restore only the identity database, without Kafka.")
     ] = False,
     devices: Devices = None,
+    client_partitions: ClientPartitions = None,
 ) -> None:
     """Fill an empty cluster from a backup. After an interruption, run it again; until then, no node starts."""
     if database_only:
@@ -100,7 +103,15 @@ def restore(
     with _opened(store, topics.prefix, database) as (sessions, identity):
         replication = replication_factor or AUTOMATIC
         manifest = restoring.restore(
-            directory, connection, topics, sessions, identity, partitions, replication, notify, devices
+            directory,
+            connection,
+            topics,
+            sessions,
+            identity,
+            partitions,
+            replication,
+            notify,
+            client_partitions or sizing.client_partitions(devices),
         )
     out.print(f"Restored {_summary(manifest)}.")
     if folder.IDENTITY not in manifest.files:

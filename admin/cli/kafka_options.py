@@ -57,8 +57,16 @@ Devices = Annotated[
     typer.Option(
         min=0,
         envvar="SLUICEMQ_DEVICES",
-        help="Size for this many devices: a new cluster's session and persisted partitions, and the router's heap.",
+        help="How many devices to size for (docs/sizing.md).",
         show_default="about 100000",
+    ),
+]
+ClientPartitions = Annotated[
+    int | None,
+    typer.Option(
+        min=1,
+        help="Partitions of a new cluster's session topics and tbmq.msg.persisted; about 4 for each coordinator.",
+        show_default="4",
     ),
 ]
 TopicConfig = Annotated[

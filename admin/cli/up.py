@@ -16,6 +16,7 @@ import typer
 from admin.cli.console import notify
 from admin.cli.identity_database import OptionalDatabaseUrl
 from admin.cli.kafka_options import (
+    ClientPartitions,
     Devices,
     ExistingKafka,
     KafkaConfig,
@@ -198,6 +199,7 @@ def up(
         typer.Option(min=480, help="The router's heap in MiB.", show_default="640, or what --devices needs"),
     ] = None,
     devices: Devices = None,
+    client_partitions: ClientPartitions = None,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -248,6 +250,7 @@ def up(
         routers=routers,
         router_heap=router_heap,
         devices=devices,
+        client_partitions=client_partitions,
         integrations=integrations,
         router_options=(
             *(("--hooks", str(hooks.absolute())) if hooks else ()),

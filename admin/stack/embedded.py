@@ -128,7 +128,9 @@ class StackOptions:
     router_heap: int | None = field(default=None, kw_only=True)
     """Each router's heap in MiB; None for what `devices` need."""
     devices: int | None = field(default=None, kw_only=True)
-    """How many devices to size the routers and new topics for."""
+    """How many devices to size the routers for."""
+    client_partitions: int | None = field(default=None, kw_only=True)
+    """Of a new cluster's session topics and `tbmq.msg.persisted`. Each costs CPU, so `devices` does not raise it."""
     integrations: Path | None = None
     """An integrations file. The stack is ready once each integration has made its first attempt."""
 
@@ -354,7 +356,7 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
             options.default_partitions,
             options.ordering_rules,
             _max_packet_size(options),
-            options.devices,
+            options.client_partitions,
         )
 
     if options.kafka:

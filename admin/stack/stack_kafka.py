@@ -43,8 +43,8 @@ class StackKafka:
     ordering_rules: OrderingRules | None = None
     """What the cluster must have; None accepts what it has."""
     max_packet_size: int = MAX_PACKET_BYTES
-    devices: int | None = None
-    """What new topics are sized for."""
+    client_partitions: int | None = None
+    """Of the session topics and `tbmq.msg.persisted`, if they do not exist."""
 
     def attach(self, part: Part) -> Part:
         """The part with the topic prefix, the overrides and the path of the client properties; never their content."""
@@ -99,7 +99,7 @@ class StackKafka:
                     f"Kafka has {count} partitions in {self.topics.publishes}, not {partitions}: give --partitions"
                     f" {count}, or another {'data folder' if self.is_embedded else 'topic prefix'}."
                 )
-            wanted = shared_topics(self.topics, found, count, self.devices)
+            wanted = shared_topics(self.topics, found, count, self.client_partitions)
             wanted += [topic for node in nodes for topic in self.topics.of_node(node)]
             wanted += [topic for node in edges for topic in self.topics.of_edge(node)]
             establish_rules(administration, self.topics, self.ordering_rules)

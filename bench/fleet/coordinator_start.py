@@ -36,7 +36,7 @@ def measure_starts(folder: Path, devices: int, sources: Mapping[str, Path]) -> d
     """By source tree, the start in an empty cluster and the one with the devices. No router runs."""
     with running_kafka(folder / "kafka") as (broker, _):
         kafka = broker.bootstrap
-        create_topics(kafka, None)
+        create_topics(kafka)
         with topic_administration(kafka) as administration:
             administration.create(TOPICS.of_node(_NODE))
         empty = {name: _start(folder, kafka, source) for name, source in sources.items()}

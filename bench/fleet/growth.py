@@ -62,7 +62,7 @@ class Growth:
 def measure_growth(folder: Path, stored: int, schedule: Schedule, on_line: Callable[[str], None]) -> Growth:
     """Store the devices, start a stack that is sized for them, and run the phases with the first of them."""
     with running_kafka(folder / "data" / "kafka") as (kafka, _):
-        create_topics(kafka.bootstrap, stored)
+        create_topics(kafka.bootstrap)
         fleet = StoredFleet(kafka.bootstrap, FLEET, stored + _SAMPLE)
         fleet.write_subscriptions()
         fleet.write_sessions()

@@ -27,11 +27,11 @@ _BOOT = "0" * 32
 _FLUSH_SECONDS = 300
 
 
-def create_topics(kafka: str, devices: int | None) -> None:
-    """As `sluicemq up --devices` does."""
+def create_topics(kafka: str) -> None:
+    """As `sluicemq up` does."""
     with topic_administration(kafka) as administration:
         own = [topic for node in NODES for topic in TOPICS.of_node(node)]
-        administration.create([*shared_topics(TOPICS, {}, 1, devices), *own])
+        administration.create([*shared_topics(TOPICS, {}, 1), *own])
 
 
 class StoredFleet:

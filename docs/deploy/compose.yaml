@@ -7,11 +7,12 @@
 # Ports are published on loopback only, because clients are not authenticated by default (docs/security.md).
 name: sluicemq
 
-x-kafka-config: &kafka-config
+x-cluster-settings: &cluster-settings
   SLUICEMQ_KAFKA_CONFIG: /run/secrets/kafka.properties
+  SLUICEMQ_DEVICES: ${SLUICEMQ_DEVICES:-}
 
 x-part: &part
-  environment: *kafka-config
+  environment: *cluster-settings
   secrets: [kafka.properties]
   restart: unless-stopped
   init: true
@@ -38,7 +39,7 @@ x-gateway: &gateway
       condition: service_healthy
 
 x-gateway-settings: &gateway-settings
-  <<: *kafka-config
+  <<: *cluster-settings
   TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
   SLUICEMQ_PERSISTENCE_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
   SLUICEMQ_DATABASE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
@@ -160,7 +161,7 @@ services:
     profiles: [coordinator]
     command: [coordinator]
     environment:
-      <<: *kafka-config
+      <<: *cluster-settings
       TB_SERVICE_ID: coordinator1
       TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
       SLUICEMQ_PERSISTENCE_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
@@ -208,7 +209,7 @@ services:
       - sink
       - --kafka=${KAFKA_SERVERS:-kafka:9092}
     environment:
-      <<: *kafka-config
+      <<: *cluster-settings
       SLUICEMQ_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
 
   admin:
@@ -218,7 +219,7 @@ services:
       context: ../..
       dockerfile: docs/deploy/images/admin.Dockerfile
     environment:
-      <<: *kafka-config
+      <<: *cluster-settings
       TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
       SLUICEMQ_DATABASE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
       SLUICEMQ_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
@@ -247,7 +248,7 @@ services:
       - messages
       - --kafka=${KAFKA_SERVERS:-kafka:9092}
     environment:
-      <<: *kafka-config
+      <<: *cluster-settings
       SLUICEMQ_MESSAGE_STORE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
 
   statistics:
@@ -259,7 +260,7 @@ services:
       - statistics
       - --kafka=${KAFKA_SERVERS:-kafka:9092}
     environment:
-      <<: *kafka-config
+      <<: *cluster-settings
       SLUICEMQ_STATISTICS_STORE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
 
   # For a standby, add --scale integrations=2.
@@ -273,7 +274,7 @@ services:
       - --broker=mqtt://gw1
       - --broker=mqtt://gw2
     environment:
-      <<: *kafka-config
+      <<: *cluster-settings
       TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
       # Without authentication, the gateways accept any password.
       INTEGRATIONS_PASSWORD: ${INTEGRATIONS_PASSWORD:-unused}

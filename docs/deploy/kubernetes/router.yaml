@@ -127,7 +127,6 @@ spec:
             - --conf=spark.executor.instances=2
             - --conf=spark.executor.cores=6
             - --conf=spark.kubernetes.executor.request.cores=1
-            - --conf=spark.executor.memory=1g
             - --conf=spark.executor.memoryOverhead=768m
             - --kafka=$(TB_KAFKA_SERVERS)
             - --router-id=$(POD_NAME)

@@ -15,6 +15,8 @@ metadata:
 data:
   TB_KAFKA_SERVERS: kafka:9092
   SLUICEMQ_KAFKA_CONFIG: /kafka/client.properties
+  # Above 100,000 devices, also raise the pods' memory limits (docs/sizing.md).
+  SLUICEMQ_DEVICES: "100000"
 ---
 # Mounted at /kafka. Put your cluster's client.properties here, and add the certificates that it names as further keys.
 apiVersion: v1

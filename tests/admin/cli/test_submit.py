@@ -15,6 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from admin.stack.submission import Job
+from contracts.sizing import router_memory
 
 
 @pytest.fixture(autouse=True)
@@ -208,3 +209,16 @@ def test_spark_logs_warnings_unless_a_level_is_chosen(printed, cluster_defaults)
     cluster_defaults("spark.log.level ERROR")
     assert printed("router").settings["spark.log.level"] == "ERROR"
     assert printed("router --conf spark.log.level=INFO").settings["spark.log.level"] == "INFO"
+
+
+def test_the_number_of_devices_sizes_the_routers_heaps(printed, monkeypatch, tmp_path):
+    def heaps(*arguments):
+        settings = printed(*arguments).settings
+        return settings.get("spark.driver.memory"), settings.get("spark.executor.memory")
+
+    heap = f"{router_memory(1_000_000)}m"
+    (file := tmp_path / "sluicemq.toml").write_text("devices = 1_000_000")
+    assert heaps("router --devices 100000") == heaps("sink --devices 1000000") == (None, None)
+    assert heaps("router --config", str(file)) == (heap, heap)
+    monkeypatch.setenv("SLUICEMQ_DEVICES", "1000000")
+    assert heaps("router --conf spark.driver.memory=9g") == ("9g", heap)

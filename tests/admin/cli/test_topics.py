@@ -116,8 +116,17 @@ def test_topics_of_an_edge(sluicemq, administration, names, where):
 def test_another_partition_count_names_a_remedy_that_works(sluicemq, where):
     sluicemq.works(f"topics create {where} --partitions 1 --session-partitions 2")
     for command in ("create", "check"):
-        result = sluicemq(f"topics {command} {where} --partitions 4")
+        result = sluicemq(f"topics {command} {where} --partitions 4 --session-partitions 4")
         assert result.status == 1
         assert "topics repair" not in result.err
         assert "give --partitions 1 --session-partitions 2, or" in result.err
         sluicemq.works(f"topics {command} {where} --partitions 1 --session-partitions 2")
+
+
+def test_the_number_of_devices_sizes_only_a_new_cluster(sluicemq, administration, names, where, monkeypatch):
+    sluicemq.works(f"topics create {where} --devices 200000")
+    monkeypatch.setenv("SLUICEMQ_DEVICES", "1000000")
+    for command in ("create", "check"):
+        sluicemq.works(f"topics {command} {where}")
+    topics = administration.existing([names.sessions, names.session_requests, names.persisted])
+    assert [topic.partitions for topic in topics] == [8, 8, 8]

@@ -21,6 +21,7 @@ from contracts.session_record import CONNECTED, OFFLINE, SessionRecord, StoredWi
 from contracts.subscription_record import SubscriptionRecord
 from contracts.will_record import Will
 from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import matches
 
 SESSION = SessionRecord(CONNECTED, "gw1", "b", "c1", 60, 5, "DEVICE", 7, is_persistent=True)
 AWAY = SessionRecord(OFFLINE, "gw1", "b", "c1", 60, 5, "DEVICE", 7, 9, True, sent=(1, 2, 3))
@@ -190,3 +191,24 @@ def test_expiry() -> None:
     assert found.expires_at_ms == 61_000
     view.expire(61_000)
     assert (view.get("t"), len(view)) == (None, 0)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_subscriptions_are_found_as_a_plain_list_would_find_them(seed):
+    chance, view, held = random.Random(seed), SubscriptionsView(), {}
+
+    def levels(*names):
+        return "/".join(chance.choices(["a", "a!", "", 'é"', "$x", *names], k=chance.randint(1, 3))) or "a"
+
+    for _ in range(1_500):
+        filter, group = levels("+") + chance.choice(["", "/#"]), chance.choice([None, None, "g"])
+        record = SubscriptionRecord(chance.choice("cd"), filter, "gw1", chance.randrange(3), group)
+        name = record.subscribed_filter, record.client_id
+        key = subscription_record.encode_key(record.client_id, record.subscribed_filter)
+        held[name] = None if chance.random() < 0.3 else record
+        view.take(key, held[name] and subscription_record.encode_value(record))
+    records = [record for _, record in sorted(held.items()) if record]
+    assert view.of_client("c") == [one for one in records if one.client_id == "c"]
+    for topic in (levels() for _ in range(100)):
+        expected = [one for one in records if matches(one.filter, topic)]
+        assert view.find(SubscriptionQuery(topic=topic), 0, 10_000) == (len(expected), expected)

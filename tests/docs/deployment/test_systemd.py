@@ -43,6 +43,10 @@ def values(path: Path, wanted: str) -> list[str]:
     return [value for _, name, value in settings(path) if name == wanted]
 
 
+def specified(text: str) -> str:
+    return text.replace("%d", "/run/credentials").replace("%l", "host1").replace("%i", "10")
+
+
 def environment_of(path: Path) -> dict[str, str]:
     """What systemd puts into a unit's environment, from the files that are installed in /etc/sluicemq."""
     pairs = values(path, "Environment") + values(HARDENING.with_name("kafka.conf"), "Environment")
@@ -51,7 +55,7 @@ def environment_of(path: Path) -> dict[str, str]:
         pairs += [
             line for line in (FOLDER / Path(file).name).read_text().splitlines() if line and line[0] != "#"
         ]
-    found = dict(pair.replace("%d", "/run/credentials").split("=", 1) for pair in pairs)
+    found = dict(specified(pair).split("=", 1) for pair in pairs)
     [start] = values(path, "ExecStart")
     for kind in re.findall(r"\$\{(\w+)_DIRECTORY\}", start):
         [folder] = values(path, f"{kind.title()}Directory")
@@ -95,7 +99,7 @@ def test_units_meet_the_exposure_threshold(path: Path, root: Path) -> None:
 @pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
 def test_commands_and_environment_are_valid(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [start] = values(path, "ExecStart")
-    environment, command = environment_of(path), shlex.split(start.replace("%l", "host1"))
+    environment, command = environment_of(path), shlex.split(specified(start))
     check_command(command, environment, monkeypatch)
     loaded = {value.partition(":")[0] for value in values(path, "LoadCredential")}
     assert set(re.findall(r"%d/(\S+)", start)) <= loaded
@@ -107,6 +111,7 @@ def test_every_component_has_a_unit() -> None:
         "integrations",
         "gateway",
         "edge",
+        "edge@",
         "coordinator",
         "admin",
         "topics",
@@ -143,7 +148,7 @@ def test_no_unit_hides_what_the_process_metrics_read():
     assert [path.name for path in (HARDENING, *UNITS) if "pid" in values(path, "ProcSubset")] == []
 
 
-@pytest.mark.parametrize("unit", ["sluicemq-gateway", "sluicemq-edge"])
+@pytest.mark.parametrize("unit", ["sluicemq-gateway", "sluicemq-edge", "sluicemq-edge@"])
 def test_a_reload_renews_private_copies_of_the_tls_files(unit, tmp_path):
     path, names = FOLDER / f"{unit}.service", {"tls.crt", "tls.key", "tls.ca", "tls.crl"}
 

@@ -8,7 +8,9 @@ from unittest.mock import MagicMock
 import pytest
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.sizing import DEFAULT_HEAP_MIB, router_memory
 from kafkaio import KafkaError, KafkaException
+from routing.errors import QueryError
 from routing.supervision.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
 from routing.supervision.generations import Generation
 from routing.supervision.planning import QueryPlan
@@ -167,3 +169,26 @@ def test_only_a_starting_router_has_minutes_before_it_is_shown_as_failing(router
 def test_the_state_record_warns_while_drops_cannot_be_reported(router):
     router.supervisor.drop_log = MagicMock(error="cannot report to tbmq.sys.router.drops")
     assert router.failing() == ([], [], ["drops"])
+
+
+def test_a_table_that_outgrows_the_heap_is_reported_with_a_size_that_is_enough(router):
+    stats = router.supervisor.stats
+    stats.heap_mib, stats.routes = DEFAULT_HEAP_MIB, 400_000
+    assert router.failing() == ([], [], [])
+    stats.routes = 600_000
+    assert router.failing() == ([], [], ["memory"])
+    assert "to 300,000" in reported_checks(router.supervisor, router.watchdog)["memory"]().reason
+    stats.heap_mib = router_memory(300_000)
+    assert router.failing() == ([], [], [])
+
+
+def test_one_rollover_without_memory_is_reported_until_another_succeeds(router, monkeypatch):
+    supervisor = router.supervisor
+    monkeypatch.setattr(supervisor, "_planner", MagicMock())
+    error = QueryError("Caused by: java.lang.OutOfMemoryError: Java heap space")
+    monkeypatch.setattr(supervisor, "_prove", MagicMock(side_effect=error))
+    assert supervisor._roll_over(None, True, 1) is None
+    assert router.failing() == ([], [], ["memory"])
+    assert supervisor.metrics.registry.get_sample_value("sluicemq_router_out_of_memory") == 1
+    supervisor.stats.rollover_ended({})
+    assert router.failing() == ([], [], [])

@@ -1,5 +1,7 @@
 """Duplicates are dropped per source partition and filter; a new subscription gets nothing older."""
 
+import tracemalloc
+
 import pytest
 
 from contracts.routed_record import RULE_STRIDE, RULES
@@ -67,3 +69,16 @@ def test_a_rules_output_is_not_a_duplicate_of_its_input() -> None:
     assert offsets.take(2, 11, "#")
     offsets.see(made, 11)
     assert offsets.floors() == (-1, -1, 9)
+
+
+def test_idle_filters_cost_no_memory_for_each_partition():
+    offsets, filters = DeduplicationOffsets(), [f"device/{number}" for number in range(1_000)]
+    for partition in range(64):
+        offsets.see(partition, 1_000)
+    tracemalloc.start()
+    for filter in filters:
+        offsets.hold(filter)
+    used, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert used < 100 * len(filters)
+    assert [offsets.take(63, offset, filters[0]) for offset in (1_000, 1_001, 1_001)] == [False, True, False]
