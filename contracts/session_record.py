@@ -17,7 +17,9 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import Any
+from typing import Any, Literal
+
+import msgspec
 
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
@@ -263,18 +265,10 @@ def decode(
         RecordError: Key or value is malformed.
     """
     _, part = decode_key(key)
+    if part is None:
+        return decode_session(value)
     try:
         fields: dict[str, Any] = json_text.load(value)
-        if part is None:
-            pending = fields.pop("pending", None)
-            for name in _COMMON_FIELDS:
-                fields[name] = sys.intern(fields[name])
-            session = from_fields(SessionRecord, fields)
-            return (
-                session
-                if pending is None
-                else replace(session, pending=from_fields(ConnectRequested, pending))
-            )
         if isinstance(part, WillPart):
             will = will_record.decode(headers)
             if will is None:
@@ -283,6 +277,49 @@ def decode(
         return from_fields(_RECORD_TYPES[type(part)], fields)
     except _INVALID:
         raise RecordError(_MALFORMED) from None
+
+
+def decode_session(value: bytes) -> SessionRecord:
+    """Decode the value of a session's own record; raises `RecordError`."""
+    try:
+        fields: dict[str, Any] = json_text.load(value)
+        pending = fields.pop("pending", None)
+        for name in _COMMON_FIELDS:
+            fields[name] = sys.intern(fields[name])
+        session = from_fields(SessionRecord, fields)
+        return (
+            session if pending is None else replace(session, pending=from_fields(ConnectRequested, pending))
+        )
+    except _INVALID:
+        raise RecordError(_MALFORMED) from None
+
+
+class IdleSession(msgspec.Struct, gc=False):
+    """The fields that show an offline DEVICE's session to need nothing but its expiry."""
+
+    state: Literal["offline"]
+    client_type: Literal["DEVICE"]
+    expiry: int
+    ended_at_ms: int = 0
+    pending: None = None
+    has_left_group: None = None
+    """A record has these two only if they are set."""
+
+    @property
+    def expires_at_ms(self) -> int | None:
+        """As in `SessionRecord`."""
+        return None if self.expiry == NEVER else self.ended_at_ms + self.expiry * 1_000
+
+
+_IDLE_SESSIONS = msgspec.json.Decoder(IdleSession)
+
+
+def idle_session(value: bytes) -> IdleSession | None:
+    """Read only that much of a session's own record; None for any other session."""
+    try:
+        return _IDLE_SESSIONS.decode(value)
+    except (ValueError, RecursionError):
+        return None
 
 
 def decode_subscription(value: bytes) -> Subscription:

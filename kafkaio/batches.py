@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from typing import cast
@@ -77,6 +77,13 @@ def last_per_key(batches: Iterable[list[Message]]) -> list[Message]:
     for records in batches:
         latest.update(zip(map(Message.key, records), records, strict=True))  # no bytecode per record
     return sorted(latest.values(), key=offset_of)
+
+
+def draining(records: list[Message]) -> Iterator[Message]:
+    """Empty a list in its order. Freeing a million records at once would block all threads for a second."""
+    records.reverse()
+    while records:
+        yield records.pop()
 
 
 def follow(kafka: Kafka, start: TopicPartition) -> Generator[Message | None, None, None]:

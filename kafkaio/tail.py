@@ -6,10 +6,11 @@ import asyncio
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
 
 from confluent_kafka import KafkaException, Message
 
-from kafkaio.batches import Batch, last_per_key
+from kafkaio.batches import Batch, draining, last_per_key
 from kafkaio.offsets import first_ends
 from kafkaio.ranges import RangeReader
 from kafkaio.shared_reader import SharedReader
@@ -63,8 +64,9 @@ class LogTail:
                 for partition, end in ends.items():
                     batches = ranges.batches(self._topic, partition, self.positions[partition], end)
                     while records := await loop.run_in_executor(thread, self._compact, _window(batches)):
-                        for start in range(0, len(records), _SLICE):
-                            self._take_records(records[start : start + _SLICE])
+                        remaining = draining(records)
+                        while some := list(islice(remaining, _SLICE)):
+                            self._take_records(some)
                             await asyncio.sleep(0)
                     self.positions[partition] = end
             except KafkaException as error:

@@ -79,6 +79,7 @@ from contracts.session_record import (
     StoredWill,
     WillPart,
     exchange_key,
+    idle_session,
     progress_key,
     session_key,
     subscription_key,
@@ -100,6 +101,7 @@ from coordinator.sessions.effects import (
 from coordinator.sessions.late_events import is_superseded, restored
 from coordinator.sessions.presence import Presence
 from coordinator.sessions.quotas import Quotas, is_counted_application
+from coordinator.sessions.records import SessionRecords
 from coordinator.sessions.removals import Leftovers, Removals
 from coordinator.sessions.returns.state import ShareReturns
 from coordinator.sessions.subscriptions import SessionSubscriptions
@@ -136,7 +138,7 @@ class Ownership:
         """`quotas` is None without session limits."""
         self._quotas = quotas
         self._applications = 0
-        self._sessions: dict[str, SessionRecord] = {}
+        self._sessions = SessionRecords()
         self._subscriptions = SessionSubscriptions()
         self._inbound: dict[str, dict[int, InboundExchange]] = {}
         self._held: dict[Process, set[str]] = {}
@@ -197,6 +199,16 @@ class Ownership:
     def restore_encoded(self, client_id: str, value: bytes) -> None:
         """In place of `restore`, take the last record of an unshared subscription. It is decoded when it is used."""
         self._subscriptions.restore_encoded(client_id, value)
+
+    def restore_if_idle(self, client_id: str, value: bytes) -> bool:
+        """The same for the last record of the session itself; False if that has to be decoded now."""
+        has_groups = client_id in self._subscriptions.decoded or client_id in self.returns
+        if has_groups or (idle := idle_session(value)) is None:
+            return False
+        self._sessions.put_encoded(client_id, value)
+        if (at_ms := idle.expires_at_ms) is not None:
+            heapq.heappush(self._expiries, (at_ms, client_id))
+        return True
 
     def session(self, client_id: str) -> SessionRecord | None:
         """A client's current session."""

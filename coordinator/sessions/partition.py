@@ -20,6 +20,7 @@ from coordinator.sessions.losses import Loss
 from coordinator.sessions.ownership import Ownership, Process, rejection
 from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import Message
+from kafkaio.batches import draining
 from kafkaio.groups.role import Takeover
 from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
@@ -41,7 +42,7 @@ class OwnedPartition:
         self.losses: dict[Process, Loss] = {}
         self._tombstones_seen = 0
         self._end_seen = 0
-        for message in takeover.latest(topics.sessions):
+        for message in draining(takeover.latest(topics.sessions)):
             self._restore(message)
         for message in takeover.latest(topics.removed_applications):
             self._restore_removal(message)
@@ -118,6 +119,8 @@ class OwnedPartition:
             client_id, part = session_record.decode_key(key)
             if value is not None and isinstance(part, str) and not is_group(part):
                 self.ownership.restore_encoded(client_id, value)
+                return
+            if value is not None and part is None and self.ownership.restore_if_idle(client_id, value):
                 return
             record = None if value is None else session_record.decode(key, value, record_headers(message))
         except RecordError as error:

@@ -1,5 +1,6 @@
 """How an owned partition treats transaction markers and late events."""
 
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
@@ -8,7 +9,9 @@ from contracts import session_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.session_event import (
+    APPLICATION,
     DEVICE,
+    NEVER,
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
@@ -149,3 +152,42 @@ def test_restored_subscriptions_are_decoded_when_their_session_is_used(use, capl
         ended = {one.filter for one in ownership.expire(60_000) if isinstance(one, Unsubscribe)}
         assert (ended, ownership.subscriptions("id")) == ({"a", "b", shared.filter}, ())
     assert "Skipping a stored subscription of 'id'" in caplog.text
+
+
+@pytest.mark.parametrize("is_reversed", [False, True])
+def test_only_idle_sessions_stay_encoded_and_they_behave_like_the_others(is_reversed, monkeypatch):
+    idle = session_record.SessionRecord(session_record.OFFLINE, *HOLDER, "c1", 60, 5, DEVICE, 0, 1_000, True)
+    sessions = {
+        "idle": idle,
+        "lasting": replace(idle, expiry=NEVER),
+        "member": idle,
+        "former member": replace(idle, has_left_group=True),
+        "application": replace(idle, client_type=APPLICATION),
+        "connected": replace(idle, state=session_record.CONNECTED),
+    }
+    records = {name.encode(): one for name, one in sessions.items()}
+    records[session_record.subscription_key("member", "$share/g/a")] = Subscription("$share/g/a", 1)
+    stored = [Message(key=key, value=session_record.encode(one)) for key, one in records.items()]
+
+    def load():
+        latest = {KafkaTopics().sessions: stored[:: -1 if is_reversed else 1]}
+        takeover = Mock(
+            partition=0, latest=lambda topic: latest.get(topic, []), resume_offset=Mock(return_value=0)
+        )
+        return OwnedPartition(takeover, KafkaTopics(), Ownership()).ownership
+
+    lazy = load()
+    assert [name for name, one in sorted(lazy._sessions._records.items()) if type(one) is bytes] == [
+        "idle",
+        "lasting",
+    ]
+    monkeypatch.setattr(Ownership, "restore_if_idle", lambda *_: False)
+    eager = load()
+    assert (lazy.census, lazy.processes, lazy.returns._due) == (
+        eager.census,
+        eager.processes,
+        eager.returns._due,
+    )
+    assert lazy.expire(60_999) == []
+    assert lazy.expire(61_000) == eager.expire(61_000)
+    assert (lazy.session("idle"), lazy.session("lasting")) == (None, sessions["lasting"])
