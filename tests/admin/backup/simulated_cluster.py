@@ -258,7 +258,7 @@ class SimulatedCluster:
                 with (
                     self.store._writer.begin() as connection
                 ):  # a limit of 1 for members, who lose nothing by it
-                    members = (key for key in fold.clients if key not in RECEIVERS)
+                    members = {key: one for key, one in fold.clients.items() if key not in RECEIVERS}
                     QueueLimit(connection, partition, 1).trim(members, 0)
 
     # clients and their nodes; each `yield` ends a step
