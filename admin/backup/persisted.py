@@ -34,12 +34,23 @@ class PersistedQueues:
         self._finished: dict[str, set[int]] = defaultdict(set)
         self._received: dict[str, set[int]] = defaultdict(set)
         self._cleared: dict[str, int] = {}
+        self._prefetched: dict[str, ClientBacklog] = {}
         self._positions = {
             partition: store.partition_position(partition) if store else None
             for partition in logs.ends(logs.topics.persisted)
         }
         self._stored_to = {number: at.next_offset if at else 0 for number, at in self._positions.items()}
         self._fold(lambda _: True)
+
+    def prefetch(self, keys: Iterable[str]) -> None:
+        """Read the store for a few dozen keys that are taken next, at nearly the cost of one."""
+        self._prefetched = {}
+        by_partition = defaultdict[int, list[str]](list)
+        for key in keys:
+            by_partition[self._partition(key)].append(key)
+        if self._store is not None:
+            for partition, own in by_partition.items():
+                self._prefetched |= self._store.backlogs(partition, own)
 
     def take(self, key: str) -> tuple[Iterator[Message], set[int]]:
         """The messages of a client or group, and the offsets that await PUBCOMP. Shared ones are given out once.
@@ -129,7 +140,8 @@ class PersistedQueues:
 
     def _backlog(self, key: str) -> ClientBacklog:
         partition = self._partition(key)
-        stored = self._store.backlog(partition, key) if self._store else ClientBacklog((), set(), None)
+        if (stored := self._prefetched.pop(key, None)) is None:
+            stored = self._store.backlog(partition, key) if self._store else ClientBacklog((), set(), None)
         if (stored.position.next_offset if stored.position else 0) < self._stored_to[partition]:
             raise AdminError(
                 "The session store was emptied or replaced by an older copy during the backup: run it again."

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterator
+from itertools import islice
 
 from admin.backup.entries import Entry, Queued
 from admin.backup.groups import ApplicationGroups, DeviceGroups
@@ -18,11 +19,13 @@ from contracts.publish_record import ROUTES_VERSION
 from contracts.routed_record import includes
 from contracts.session_event import APPLICATION, Subscription
 from contracts.shared_record import is_group
+from coordinator.sessions.effects import Release
 from coordinator.sessions.releases import is_below_qos_2, returned_of
 from sluicemq.formats import headers as h
 from sluicemq.formats.topics import matches
 from stores.port import Store
 
+_PER_READ = 32  # sessions whose queues are read from the store together
 _WINDOW = 1_000
 """The default of `MQTT_MAX_IN_FLIGHT_MSGS`: how many messages a lost connection may have sent."""
 
@@ -41,7 +44,7 @@ class Queues:
 
     def of_sessions(self, now_ms: int) -> Iterator[Entry]:
         """Each session and its messages."""
-        for one in read_sessions(self._logs, now_ms):
+        for one in self._prefetching(read_sessions(self._logs, now_ms)):
             if isinstance(one, StoredSession):
                 yield from self._of_session(one, now_ms)
             elif isinstance(one, Returning):
@@ -57,6 +60,13 @@ class Queues:
         """The shared-subscription topics, and the groups with the messages that no saved session has."""
         yield from self._device_groups.entries()
         yield from self._application_groups.entries()
+
+    def _prefetching(
+        self, found: Iterator[StoredSession | Release | Returning]
+    ) -> Iterator[StoredSession | Release | Returning]:
+        while some := list(islice(found, _PER_READ)):
+            self._persisted.prefetch(one.client_id for one in some if isinstance(one, StoredSession))
+            yield from some
 
     def _of_session(self, session: StoredSession, now_ms: int) -> Iterator[Entry]:
         retention = {}

@@ -57,7 +57,9 @@ def save(simulated, tmp_path, monkeypatch):
             (persisted, "_FOLDED_RECORDS", 7),
         ):
             monkeypatch.setattr(module, name, value)
-        store = SimpleNamespace(backlog=paused("backlog"), partition_position=paused("partition_position"))
+        store = SimpleNamespace(
+            **{name: paused(name) for name in ("backlog", "backlogs", "partition_position")}
+        )
         path = Path(mkdtemp(dir=tmp_path))
         saving.save(path, None, TOPICS, simulated.store and store, None, 1, print)
         return deliveries(folder.Reader(path, print))
@@ -119,6 +121,6 @@ def test_a_store_that_goes_back_fails_the_backup(simulated, save, tmp_path, monk
     while simulated.store.partition_position(0) is None:
         simulated.run(1)
     with closing(open_store(f"sqlite:///{tmp_path}/replica.db")) as replica:
-        monkeypatch.setattr(simulated.store, "backlog", replica.backlog)
+        monkeypatch.setattr(simulated.store, "backlogs", replica.backlogs)
         with pytest.raises(AdminError, match="older copy"):
             save(rest)
