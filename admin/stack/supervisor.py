@@ -214,15 +214,14 @@ class Supervisor:
 
     def _spawn(self, supervised: Supervised) -> None:
         part = supervised.part
-        run = ChildProcess(
-            part.command,
-            self._log(supervised),
-            self._reaper,
-            lambda line: self._on_line(supervised, line),
-            part.environment,
-        )
-        with self._changed:
-            supervised.process = run
+        with self._changed:  # or its first milestone could be seen while `process` is still the previous one
+            run = supervised.process = ChildProcess(
+                part.command,
+                self._log(supervised),
+                self._reaper,
+                lambda line: self._on_line(supervised, line),
+                part.environment,
+            )
         if supervised.stopping.is_set():  # A concurrent `stop` may have missed this process.
             run.signal(signal.SIGKILL)
 
