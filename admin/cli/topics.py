@@ -130,16 +130,9 @@ def create(
     """
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
+    counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
-        topics = names.shared(
-            partitions or _partitions(administration, names.publishes, DEFAULT_PARTITIONS),
-            subscription_partitions,
-            session_partitions
-            or _partitions(administration, names.session_requests, client_partitions(devices)),
-            persisted_partitions or _partitions(administration, names.persisted, client_partitions(devices)),
-            share_partitions,
-        )
-        topics += node_topics
+        topics = _shared_topics(administration, names, counts, devices) + node_topics
         created = establish_rules(administration, names, rules, replication_factor or AUTOMATIC)
         try:
             created += administration.create(topics, replication_factor or AUTOMATIC, max_packet_size)
@@ -178,16 +171,9 @@ def check(
     """Check partitions, replication and settings of all topics under the prefix; exit status 1 if any differ."""
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
+    counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
-        topics = names.shared(
-            partitions or _partitions(administration, names.publishes, DEFAULT_PARTITIONS),
-            subscription_partitions,
-            session_partitions
-            or _partitions(administration, names.session_requests, client_partitions(devices)),
-            persisted_partitions or _partitions(administration, names.persisted, client_partitions(devices)),
-            share_partitions,
-        )
-        topics += node_topics
+        topics = _shared_topics(administration, names, counts, devices) + node_topics
         audit = _audit(administration, names, replication_factor, max_packet_size)
         if names.states in audit.found:
             notify(_rules_line(administration, names, rules))
@@ -257,9 +243,26 @@ def describe(
 app.command()(acls)
 
 
-def _partitions(administration: TopicAdministration, topic: str, if_new: int) -> int:
-    existing = administration.existing([topic])
-    return existing[0].partitions if existing else if_new
+def _shared_topics(
+    administration: TopicAdministration,
+    names: KafkaTopics,
+    counts: tuple[int | None, int, int | None, int | None, int],
+    devices: int | None,
+) -> list[KafkaTopic]:
+    """`counts` are the arguments of `KafkaTopics.shared`, with None for what the cluster has, or else needs."""
+
+    def current(topic: str, if_new: int) -> int:
+        existing = administration.existing([topic])
+        return existing[0].partitions if existing else if_new
+
+    publishes, subscriptions, sessions, persisted, shares = counts
+    return names.shared(
+        publishes or current(names.publishes, DEFAULT_PARTITIONS),
+        subscriptions,
+        sessions or current(names.session_requests, client_partitions(devices)),
+        persisted or current(names.persisted, client_partitions(devices)),
+        shares,
+    )
 
 
 def _rules_line(

@@ -483,10 +483,8 @@ class _Launcher:
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options, bootstrap = self.options, self.kafka.connection.bootstrap
         job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
-        arguments, heap = (
-            job_options + options.router_options,
-            options.router_heap or router_memory(options.devices),
-        )
+        arguments = job_options + options.router_options
+        heap = options.router_heap or router_memory(options.devices)
         part = router_part(self.data, bootstrap, self.partitions, arguments, cluster, name, heap)
         # A starting JVM would take the CPU that the standby needs for its takeover.
         self.start(replace(part, restart_delay=router.SECONDS_TO_TAKE_OVER) if options.routers > 1 else part)

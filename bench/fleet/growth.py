@@ -55,6 +55,8 @@ class Growth:
     """Since the router's last start."""
     is_healthy: bool = False
     """By `sluicemq status`, at the end."""
+    status: str = ""
+    """Its output, which also has the counted drops."""
     tools: dict[str, float] = field(default_factory=dict)
     """Seconds for the administration's commands and requests."""
 
@@ -87,6 +89,8 @@ def measure_growth(folder: Path, stored: int, schedule: Schedule, on_line: Calla
         on_line(
             f"healthy: {growth.is_healthy}, admin {growth.mib['admin']:.0f} MiB, seconds {_text(growth.tools, 1)}"
         )
+        if not growth.is_healthy or growth.run.lost_readings:
+            on_line(growth.status)
     finally:
         broker.stop()
     return growth
@@ -120,16 +124,16 @@ async def _run(
         growth.undelivered = backend.undelivered_commands() + backend.unacknowledged
     for pinger in pingers:
         pinger.stop()
-    await asyncio.sleep(0)  # for their sockets to close
+    await asyncio.sleep(0)  # lets their sockets close
 
 
 def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:
-    def run(name: str, *arguments: str, check: bool) -> int:
+    def run(name: str, *arguments: str, check: bool) -> subprocess.CompletedProcess[str]:
         began_at = time.monotonic()
         command = [sys.executable, "-m", "admin", name, "--kafka", broker.stack.kafka, *arguments]
-        status = subprocess.run(command, stdout=subprocess.DEVNULL, check=check).returncode
+        done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=check)
         growth.tools[name] = time.monotonic() - began_at
-        return status
+        return done
 
     began_at = time.monotonic()
     with administration(broker.stack.kafka, TOPICS.prefix, folder / "admin") as admin:
@@ -137,7 +141,8 @@ def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:
         growth.tools["the console's load"] = time.monotonic() - began_at
         growth.tools |= {name: admin.seconds(*request) for name, request in _LISTS.items()}
         growth.mib["admin"] = resident_bytes(admin.pid) / (1 << 20)
-    growth.is_healthy = not run("status", "--once", check=False)
+    status = run("status", "--once", check=False)
+    growth.is_healthy, growth.status = not status.returncode, status.stdout
     run("backup", str(folder / "backup"), "--store", broker.stack.store or "", check=True)
 
 

@@ -37,8 +37,7 @@ class Jvm:
 
     def heap_mib(self) -> int:
         """The smaller of its heap and that of the executors, which also hold the route table."""
-        runtime = self._view.java.lang.Runtime.getRuntime()
-        own = int(runtime.maxMemory()) >> 20
+        own = int(self._context.conf().getSizeAsMb("spark.driver.memory", "1g"))
         return own if self._context.isLocal() else min(own, int(self._context.executorMemory()))
 
     def is_alive(self) -> bool:
