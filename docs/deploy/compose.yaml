@@ -9,7 +9,7 @@ name: sluicemq
 
 x-cluster-settings: &cluster-settings
   SLUICEMQ_KAFKA_CONFIG: /run/secrets/kafka.properties
-  SLUICEMQ_DEVICES: ${SLUICEMQ_DEVICES:-}
+  SLUICEMQ_DEVICES: ${SLUICEMQ_DEVICES:-100000}
 
 x-part: &part
   environment: *cluster-settings
