@@ -48,7 +48,7 @@ _PRESENCE = SEPARATOR + "presence:"
 _NO_WILL = Will("", b"")
 _COMMON_FIELDS = ("state", "node", "boot", "client_type")  # many sessions share each value
 _INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
-_MALFORMED = "a session record's value is not a JSON object of the documented form"
+MALFORMED = "a session record's value is not a JSON object of the documented form"
 
 
 class Part(Enum):
@@ -180,9 +180,11 @@ class SessionRecord:
     @property
     def expires_at_ms(self) -> int | None:
         """When the session expires; None if it never does or is not offline."""
-        if self.state != OFFLINE or self.expiry == NEVER:
-            return None
-        return self.ended_at_ms + self.expiry * 1_000
+        return _expires_at_ms(self.ended_at_ms, self.expiry) if self.state == OFFLINE else None
+
+
+def _expires_at_ms(ended_at_ms: int, expiry: int) -> int | None:
+    return None if expiry == NEVER else ended_at_ms + expiry * 1_000
 
 
 def session_key(client_id: str) -> bytes:
@@ -276,7 +278,7 @@ def decode(
             return replace(from_fields(StoredWill, fields), will=will)
         return from_fields(_RECORD_TYPES[type(part)], fields)
     except _INVALID:
-        raise RecordError(_MALFORMED) from None
+        raise RecordError(MALFORMED) from None
 
 
 def decode_session(value: bytes) -> SessionRecord:
@@ -291,11 +293,11 @@ def decode_session(value: bytes) -> SessionRecord:
             session if pending is None else replace(session, pending=from_fields(ConnectRequested, pending))
         )
     except _INVALID:
-        raise RecordError(_MALFORMED) from None
+        raise RecordError(MALFORMED) from None
 
 
 class IdleSession(msgspec.Struct, gc=False):
-    """The fields that show an offline DEVICE's session to need nothing but its expiry."""
+    """An offline DEVICE's session that only waits for its expiry: the fields that identify one, and its times."""
 
     state: Literal["offline"]
     client_type: Literal["DEVICE"]
@@ -308,7 +310,7 @@ class IdleSession(msgspec.Struct, gc=False):
     @property
     def expires_at_ms(self) -> int | None:
         """As in `SessionRecord`."""
-        return None if self.expiry == NEVER else self.ended_at_ms + self.expiry * 1_000
+        return _expires_at_ms(self.ended_at_ms, self.expiry)
 
 
 _IDLE_SESSIONS = msgspec.json.Decoder(IdleSession)
@@ -327,7 +329,7 @@ def decode_subscription(value: bytes) -> Subscription:
     try:
         return from_fields(Subscription, json_text.load(value))
     except _INVALID:
-        raise RecordError(_MALFORMED) from None
+        raise RecordError(MALFORMED) from None
 
 
 KeptWill = StoredWill

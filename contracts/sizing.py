@@ -13,14 +13,14 @@ _FEWEST_PARTITIONS, _MOST_PARTITIONS = 4, 1_024
 _DEVICES_PER_PARTITION = 32_000  # an owner loads so many sessions in a second or two
 
 
-def router_heap_mib(routes: int) -> int:
+def heap_for_routes(routes: int) -> int:
     """The heap that leaves a router with this many routes room to grow."""
     return _BASE_HEAP_MIB + (routes * _ROUTE_BYTES >> 20)
 
 
-def router_memory(devices: int | None) -> int | None:
+def heap_for_devices(devices: int | None) -> int | None:
     """MiB for a router's driver and each executor; None if the defaults are enough."""
-    heap = router_heap_mib((devices or 0) * ROUTES_PER_DEVICE)
+    heap = heap_for_routes((devices or 0) * ROUTES_PER_DEVICE)
     return heap if heap > DEFAULT_HEAP_MIB else None
 
 

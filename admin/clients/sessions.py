@@ -210,6 +210,6 @@ def _decode(value: bytes) -> _Row:
     try:
         row = _ROWS.decode(value)
     except (ValueError, RecursionError):
-        raise RecordError("a session record's value is not a JSON object of the documented form") from None
+        raise RecordError(session_record.MALFORMED) from None
     row.state, row.node, row.client_type = map(sys.intern, (row.state, row.node, row.client_type))
     return row

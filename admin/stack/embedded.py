@@ -39,7 +39,7 @@ from admin.topic_audit import DEFAULT_PARTITIONS
 from configuration.startup import configured_text
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
-from contracts.sizing import router_memory
+from contracts.sizing import heap_for_devices
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
@@ -484,7 +484,7 @@ class _Launcher:
         options, bootstrap = self.options, self.kafka.connection.bootstrap
         job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
         arguments = job_options + options.router_options
-        heap = options.router_heap or router_memory(options.devices)
+        heap = options.router_heap or heap_for_devices(options.devices)
         part = router_part(self.data, bootstrap, self.partitions, arguments, cluster, name, heap)
         # A starting JVM would take the CPU that the standby needs for its takeover.
         self.start(replace(part, restart_delay=router.SECONDS_TO_TAKE_OVER) if options.routers > 1 else part)

@@ -22,7 +22,7 @@ from admin.stack.spark_submit import (
     spark_environment,
 )
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
-from contracts.sizing import router_memory
+from contracts.sizing import heap_for_devices
 from sluicemq.formats.archive import ArchiveFormat
 
 
@@ -104,7 +104,7 @@ def build_submission(job: Job, words: Sequence[str], devices: int | None = None)
     # A job can set the level only once Spark has started, and logged dozens of lines.
     defaults["spark.log.level"] = cluster.get("spark.log.level", "WARN")
     defaults |= _java_options(cluster, given)
-    if job is Job.ROUTER and (heap := router_memory(devices)):
+    if job is Job.ROUTER and (heap := heap_for_devices(devices)):
         defaults |= dict.fromkeys(("spark.driver.memory", "spark.executor.memory"), f"{heap}m")
     if master.startswith("spark://"):
         # Otherwise the first application takes every slot of a standalone cluster.

@@ -21,9 +21,6 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_USUAL_HEADERS = 8  # of a routed message without MQTT 5 properties
-_HEADER_BYTES = 150
-
 
 def decode_record(record: KafkaMessage) -> Message | Event | None:
     """None for one of the router's progress markers; raises `RecordError`."""
@@ -34,14 +31,6 @@ def decode_record(record: KafkaMessage) -> Message | Event | None:
     if isinstance(found, Message) and found.source_offset < 0 and not is_copy(found.source_partition):
         raise RecordError("its source offset is negative")
     return found
-
-
-def _size(record: Message | Event) -> int:
-    if isinstance(record, Event):
-        return 0
-    if len(record.headers) <= _USUAL_HEADERS:
-        return len(record.value)
-    return len(record.value) + sum(_HEADER_BYTES + len(value or b"") for _, value in record.headers)
 
 
 class Tail(NamedTuple):
@@ -83,7 +72,7 @@ class PersistedLogCursor:
             self._counters.repeated_records += 1
             return None
         if found is not None:
-            self.recent.add(found, _size(found))
+            self.recent.add(found)
         return found
 
     def tail(self, client_id: str) -> tuple[int, Tail] | None:

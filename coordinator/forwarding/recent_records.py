@@ -11,11 +11,11 @@ from contracts.persisted_record import Event, Message
 
 MAX_BYTES = 64 << 20
 """For all partitions together."""
-_SECONDS = (
-    30.0  # that a record is kept at least, if there is room; a working sink is two of its batches behind
-)
+_SECONDS = 30.0
+"""How long a record is kept at least, if there is room. A working sink is about two of its batches behind."""
 _RECORD_BYTES = 1_200  # the memory of a decoded message and its usual headers
-_OFFSET_BYTES = 40
+_USUAL_HEADERS = 8  # of a routed message without MQTT 5 properties
+_HEADER_BYTES, _OFFSET_BYTES = 150, 40
 
 
 class RecentRecords:
@@ -29,12 +29,10 @@ class RecentRecords:
         self._newer_start, self._newer_until = start, 0.0
         self._room = self._half = max_bytes // 2
 
-    def add(self, record: Message | Event, size: int) -> None:
-        """Take the next record; `size` is that of its value and headers."""
+    def add(self, record: Message | Event) -> None:
+        """Take the next record."""
         self._newer[record.client_id].append(record)
-        self._room -= size + _RECORD_BYTES
-        if isinstance(record, Event):
-            self._room -= _OFFSET_BYTES * len(record.offsets)
+        self._room -= _size(record)
         if self._room < 0:
             self._drop_older(record.offset + 1)
 
@@ -51,3 +49,13 @@ class RecentRecords:
     def _drop_older(self, position: int) -> None:
         self._older, self._newer, self._room = self._newer, defaultdict(list), self._half
         self.start, self._newer_start = self._newer_start, position
+
+
+def _size(record: Message | Event) -> int:
+    """An estimate of its memory."""
+    if isinstance(record, Event):
+        return _RECORD_BYTES + _OFFSET_BYTES * len(record.offsets)
+    size = _RECORD_BYTES + len(record.value)
+    if len(record.headers) > _USUAL_HEADERS:
+        size += sum(_HEADER_BYTES + len(value or b"") for _, value in record.headers)
+    return size

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from contracts.sizing import router_heap_mib
+from contracts.sizing import heap_for_routes
 from contracts.wall_clock import epoch_ms
 
 STARTING, STANDBY, RUNNING, ROLLING_OVER = "starting", "standby", "running", "rolling_over"
@@ -53,7 +53,7 @@ class RouterStats:
     @property
     def heap_ratio(self) -> float:
         """The heap that the table should have, divided by the one that it has."""
-        return router_heap_mib(self.routes) / self.heap_mib if self.heap_mib else 0.0
+        return heap_for_routes(self.routes) / self.heap_mib if self.heap_mib else 0.0
 
     def enter(self, state: str) -> None:
         """Change the state. `STANDBY` gives up the active role."""

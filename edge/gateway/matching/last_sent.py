@@ -49,7 +49,7 @@ class LastSent:
         }
         self._subscribes = 0
         self._repeated: dict[str, tuple[int, Callable[[str], None]]] = {}
-        """By filter, the number of its latest repeated SUBSCRIBE, and what to tell of an outdated copy."""
+        """By filter, the number of its latest repeated SUBSCRIBE, and the callback for an outdated copy."""
 
     def subscribed_again(self, filter: str, on_outdated: Callable[[str], None]) -> None:
         """Call back with each topic whose copy is older than a value that was sent before now."""

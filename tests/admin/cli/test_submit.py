@@ -15,7 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from admin.stack.submission import Job
-from contracts.sizing import router_memory
+from contracts.sizing import heap_for_devices
 
 
 @pytest.fixture(autouse=True)
@@ -216,7 +216,7 @@ def test_the_number_of_devices_sizes_the_routers_heaps(printed, monkeypatch, tmp
         settings = printed(*arguments).settings
         return settings.get("spark.driver.memory"), settings.get("spark.executor.memory")
 
-    heap = f"{router_memory(1_000_000)}m"
+    heap = f"{heap_for_devices(1_000_000)}m"
     (file := tmp_path / "sluicemq.toml").write_text("devices = 1_000_000")
     assert heaps("router --devices 100000") == heaps("sink --devices 1000000") == (None, None)
     assert heaps("router --config", str(file)) == (heap, heap)

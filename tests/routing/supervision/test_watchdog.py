@@ -8,7 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.sizing import DEFAULT_HEAP_MIB, router_memory
+from contracts.sizing import DEFAULT_HEAP_MIB, heap_for_devices
 from kafkaio import KafkaError, KafkaException
 from routing.errors import QueryError
 from routing.supervision.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
@@ -178,7 +178,7 @@ def test_a_table_that_outgrows_the_heap_is_reported_with_a_size_that_is_enough(r
     stats.routes = 600_000
     assert router.failing() == ([], [], ["memory"])
     assert "to 300,000" in reported_checks(router.supervisor, router.watchdog)["memory"]().reason
-    stats.heap_mib = router_memory(300_000)
+    stats.heap_mib = heap_for_devices(300_000)
     assert router.failing() == ([], [], [])
 
 
