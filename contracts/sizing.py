@@ -9,6 +9,7 @@ DEFAULT_HEAP_MIB = 640
 
 _BASE_HEAP_MIB = 256
 _ROUTE_BYTES = 900  # about twice what a rollover needs, which holds two tables
+_SPARE = 1.25  # so that status does not warn of a fleet of exactly the planned size
 _FEWEST_PARTITIONS, _MOST_PARTITIONS = 4, 1_024
 _DEVICES_PER_PARTITION = 32_000  # an owner loads so many sessions in a second or two
 
@@ -20,8 +21,13 @@ def heap_for_routes(routes: int) -> int:
 
 def heap_for_devices(devices: int | None) -> int | None:
     """MiB for a router's driver and each executor; None if the defaults are enough."""
-    heap = heap_for_routes((devices or 0) * ROUTES_PER_DEVICE)
+    heap = heap_for_routes(int((devices or 0) * ROUTES_PER_DEVICE * _SPARE))
     return heap if heap > DEFAULT_HEAP_MIB else None
+
+
+def devices_for_heap(mib: int) -> int:
+    """The inverse of `heap_for_devices`."""
+    return int((max(0, mib - _BASE_HEAP_MIB) << 20) / (_ROUTE_BYTES * ROUTES_PER_DEVICE * _SPARE))
 
 
 def client_partitions(devices: int | None) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from contracts.sizing import ROUTES_PER_DEVICE
+from contracts.sizing import ROUTES_PER_DEVICE, devices_for_heap
 from routing.supervision.router_stats import STANDBY
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
@@ -73,10 +73,10 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         if not stats.is_out_of_memory and stats.heap_ratio <= 1:
             return None
         state = "has run out of memory" if stats.is_out_of_memory else "is getting too small"
+        devices = 2 * max(stats.routes // ROUTES_PER_DEVICE, devices_for_heap(stats.heap_mib), 100_000)
         return Failure(
             f"the heap of {stats.heap_mib:,} MiB {state} with {stats.routes:,} routes: raise SLUICEMQ_DEVICES"
-            f" (--devices) to {2 * max(stats.routes // ROUTES_PER_DEVICE, 100_000):,}, or else spark.driver.memory and"
-            " spark.executor.memory"
+            f" (--devices) to {round(devices, -4):,}, or else spark.driver.memory and spark.executor.memory"
         )
 
     def hooks() -> Failure | None:

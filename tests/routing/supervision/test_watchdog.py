@@ -179,7 +179,10 @@ def test_a_table_that_outgrows_the_heap_is_reported_with_a_size_that_is_enough(r
     assert router.failing() == ([], [], ["memory"])
     assert "to 300,000" in reported_checks(router.supervisor, router.watchdog)["memory"]().reason
     stats.heap_mib = heap_for_devices(300_000)
+    stats.routes = 4 * 300_000 + 1_000  # the applications' too
     assert router.failing() == ([], [], [])
+    stats.routes, stats.is_out_of_memory = 1_000, True
+    assert "to 600,000" in reported_checks(router.supervisor, router.watchdog)["memory"]().reason
 
 
 def test_one_rollover_without_memory_is_reported_until_another_succeeds(router, monkeypatch):
