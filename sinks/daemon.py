@@ -20,4 +20,5 @@ if __name__ == "__main__":
         importlib.import_module(module)
     # A worker collects garbage after each task, which would visit, and so copy, every object loaded here.
     gc.freeze()
+    gc.set_threshold(100_000)  # a decoded message is a dozen objects, and has no cycle
     manager()

@@ -11,6 +11,7 @@ import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import lru_cache
 from importlib.resources import files
 from itertools import islice
 from threading import Lock
@@ -350,13 +351,13 @@ def _arguments(client_id: str, changes: ClientChanges) -> list[Any]:
     arguments += changes.trim_below, int(changes.counts_cleared), *_deletions(changes)
     arguments += len(changes.received), *changes.received, len(changes.added)
     for offset, message in changes.added.items():
-        arguments += (
-            offset,
-            expires_at_ms(message.headers) or _NONE,
-            stored_headers.encode(message.headers),
-            message.value,
-        )
+        arguments += offset, *_expiry_and_headers(tuple(message.headers)), message.value
     return arguments
+
+
+@lru_cache(maxsize=16)  # the copies of a broadcast have the same headers
+def _expiry_and_headers(headers: tuple[tuple[str, bytes | None], ...]) -> tuple[int | str, str]:
+    return expires_at_ms(headers) or _NONE, stored_headers.encode(headers)
 
 
 def _overflow(fields: list[Any]) -> Overflow | None:
