@@ -73,7 +73,8 @@ def _size_figures(stored: int, growth: Growth) -> Iterator[Figure]:
     missing = sum(phase.missing for phase in run.phases.values())
     lost = run.lost_readings + (run.lost_commands or 0) + growth.undelivered
     yield Figure(f"{title}: devices missing", missing, "", at_most(0))
-    yield Figure(f"{title}: acknowledged messages lost", lost, "", at_most(0))
+    counted = f"{sum(growth.counted_drops.values()):,} drops counted at a queue's limit"
+    yield Figure(f"{title}: acknowledged messages lost", lost, "", at_most(0), note=counted)
     yield Figure(f"{title}: rollovers since the last start", growth.rollovers, "", at_least(1))
     yield Figure(f"{title}: status is healthy", growth.is_healthy, "", at_least(1))
     yield from (Figure(f"{title}: memory of {name}", mib, "MiB") for name, mib in growth.mib.items())

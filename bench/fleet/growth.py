@@ -7,7 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -27,8 +27,13 @@ from bench.fleet.stored import TOPICS, StoredFleet, create_topics
 from bench.fleet.waiting import until
 from bench.processes import resident_bytes, tree_resident_bytes
 from bench.router_metrics import router_metrics
+from contracts.state_record import SinkState
+from kafkaio import KafkaException
+from kafkaio.settings_log import SettingsLog
+from sluicemq.kafka.errors import KafkaIOError
 
 _SAMPLE = 200
+_DROPS_SECONDS = 5.0
 _LISTS: dict[str, tuple[str, dict[str, str | int | bool]]] = {
     "clients": ("/clients", {}),
     "clients by search": ("/clients", {"search": "fleet-1234"}),
@@ -51,6 +56,8 @@ class Growth:
     """By phase, the longest wait for a gateway's PINGRESP."""
     undelivered: int = 0
     """Commands to the sample of offline devices."""
+    counted_drops: dict[int, int] = field(default_factory=dict)
+    """At a queue's limit, by the start of each sink."""
     rollovers: int = 0
     """Since the router's last start."""
     is_healthy: bool = False
@@ -83,7 +90,8 @@ def measure_growth(folder: Path, stored: int, schedule: Schedule, on_line: Calla
             router_metrics(broker.stack.metrics["router"])['rollovers_total{outcome="done"}']
         )
         on_line(
-            f"{growth.undelivered} commands undelivered, {growth.rollovers} rollovers, MiB {_text(growth.mib)}"
+            f"{growth.undelivered} commands undelivered, {sum(growth.counted_drops.values()):,} drops counted at a "
+            f"queue's limit, {growth.rollovers} rollovers, MiB {_text(growth.mib)}"
         )
         _administrate(broker, folder, growth)
         on_line(
@@ -111,6 +119,13 @@ async def _run(
         await until(lambda: not backend.unacknowledged, schedule.limit)
         backend.stop()  # the phases use its client id
 
+    async def watch_drops() -> None:
+        while True:
+            with suppress(KafkaException, KafkaIOError):  # during the restart
+                growth.counted_drops |= await asyncio.to_thread(_counted_drops, broker.stack.kafka)
+            await asyncio.sleep(_DROPS_SECONDS)
+
+    watching = asyncio.create_task(watch_drops())
     pingers = [Pinger(port) for port in broker.listeners.ports]
     for pinger in pingers:
         pinger.start()
@@ -122,9 +137,15 @@ async def _run(
         sample.arrive_within(1)
         await until(lambda: not backend.undelivered_commands(), schedule.limit)
         growth.undelivered = backend.undelivered_commands() + backend.unacknowledged
+    watching.cancel()
     for pinger in pingers:
         pinger.stop()
     await asyncio.sleep(0)  # lets their sockets close
+
+
+def _counted_drops(kafka: str) -> dict[int, int]:
+    sinks = [one for one in SettingsLog(kafka, TOPICS).read().reports() if isinstance(one, SinkState)]
+    return {one.started_at_ms: count for one in sinks if (count := one.dropped.get("queue_limit"))}
 
 
 def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:
