@@ -74,6 +74,7 @@ class StallWatchdog:
 
     def stop(self) -> None:
         """Stop watching."""
+        self._limit = math.inf
         self._timer.cancel()
         self._stopping.set()
 

@@ -8,6 +8,7 @@ import logging
 import os
 import resource
 import signal
+import sys
 import threading
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
@@ -73,6 +74,9 @@ async def serve(config: NodeConfig) -> None:
     # busy loop's time, and more while loading the logs.
     # Survivors soon become old: in a reconnect storm, a large middle generation would take half a second to examine.
     gc.set_threshold(50_000, 0, 500)
+    # After each system call, the loop waits this long for a busy thread, such as one that loads sessions. At Python's
+    # 5 ms, accepting or closing a few hundred sockets took seconds. Much less slows that thread down.
+    sys.setswitchinterval(0.002)
     signalled = asyncio.create_task(stopping.wait())
     while not stopping.is_set():
         async with AsyncExitStack() as shutdown:

@@ -9,6 +9,7 @@ connection's order (I3), it waits for that connection's appends, and later messa
 
 from __future__ import annotations
 
+import asyncio
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -34,6 +35,7 @@ from sluicemq.formats.topics import DELAYED_PREFIX
 
 Release = Callable[[list[InboundMessage]], None]
 
+_AT_ONCE = 1_000  # messages per loop iteration; the wills of a whole node can pass the barrier together
 _new_tuple = tuple.__new__  # a named tuple's own constructor takes twice as long
 
 
@@ -67,7 +69,7 @@ class Publisher:
         self._held: dict[str, list[Prepared]] = {}
         self._postponed = PostponedPublishes(routes, self._barrier.enter)
         self._ready: deque[InboundMessage] = deque()
-        self._is_full = False
+        self._is_waiting = False
 
     def stop(self) -> None:
         """Stop the barrier."""
@@ -75,14 +77,16 @@ class Publisher:
 
     def _release(self, messages: list[InboundMessage]) -> None:
         self._ready.extend(messages)
-        if not self._is_full:
+        if not self._is_waiting:
             self._append_ready()
 
     def _append_ready(self) -> None:
         ready, postponed = self._ready, self._postponed
         appending, committing, superseded = self._appending, self._committing, self._fenced.superseded
-        self._is_full = False
-        while ready:
+        self._is_waiting = False
+        for _ in range(_AT_ONCE):
+            if not ready:
+                return
             message = ready.popleft()
             connection_id = message.connection_id
             is_delayed = message.topic[0] == "$" and message.topic.startswith(DELAYED_PREFIX)
@@ -100,11 +104,13 @@ class Publisher:
                     appending[connection_id] = appending.get(connection_id, 0) + 1
             except BufferError:
                 ready.appendleft(message)
-                self._is_full = True
+                self._is_waiting = True
                 self._appender.when_room(self._append_ready)
                 return
             except (RoutesTooLargeError, StillLoadingError, _NoRoomError, KafkaException) as error:
                 self._postpone_or_reject(message, error)
+        self._is_waiting = True
+        asyncio.get_running_loop().call_soon(self._append_ready)
 
     def _postpone_or_reject(self, message: InboundMessage, error: Exception) -> None:
         if isinstance(error, RoutesTooLargeError):

@@ -161,13 +161,13 @@ class Edge:
     async def stop(self) -> None:
         """Disconnect the clients and pass their last records to the link, which the caller flushes."""
         self.listeners.close()
-        self._watchdog.stop()
         async with AsyncExitStack() as later:  # in reverse order, even if one fails
             later.push_async_callback(asyncio.to_thread, self.context.messages.stop)
             later.callback(self._tracing.stop)
             later.callback(self.subscribing.stop)
             later.push_async_callback(self.delivery.stop)
             later.callback(self.monitoring.stop)
+            later.callback(self._watchdog.stop)  # any earlier, and a slow stop would count as a freeze
             later.push_async_callback(self.sessions.stop)
             if self._access is not None:
                 await self._access.close()

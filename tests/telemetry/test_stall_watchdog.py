@@ -25,6 +25,9 @@ async def test_a_late_check_reports_one_freeze() -> None:
     watchdog.check()
     assert away == [105.6, 111.2]
     watchdog.stop()
+    now[0] = 120.0  # without its thread, a slow shutdown would look like a freeze
+    watchdog.check()
+    assert away == [105.6, 111.2]
 
 
 @pytest.mark.parametrize(("steps", "freezes"), [([1] * 20, 0), ([1, 18, 1], 1)], ids=["busy", "frozen"])

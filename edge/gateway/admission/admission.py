@@ -23,6 +23,7 @@ from telemetry.counters import Counters
 LONGEST_WAIT = 30.0
 """Seconds after which a waiting client is closed, so that it tries again, possibly at another node."""
 _PER_ITERATION = 64  # connects and handshakes that start before connected clients run again
+_CLOSED_PER_ITERATION = 400  # sockets whose clients have left; as many as a port accepts
 _SLOW_HANDSHAKE = 0.5  # seconds; after that, the client or its network is the cause
 _MOST_EXTRA = 2  # times the limit: further handshakes that slow ones allow
 _TICK = 0.05  # seconds between checks of the time limits and the rate
@@ -162,10 +163,11 @@ class ConnectAdmission:
         return len(self._handshakes) + queued < limit // 2 + extra and not self._rate.wait(now)
 
     def _open_some(self, now: float) -> None:
-        most = _PER_ITERATION
-        while most and self._sockets and self._can_open(now):
+        most, most_closed = _PER_ITERATION, _CLOSED_PER_ITERATION
+        while most and most_closed and self._sockets and self._can_open(now):
             socket = self._sockets.next()
             if now - socket.spoke_at > BRIEF_SECONDS and socket.has_left():
+                most_closed -= 1
                 self.turn_away(socket)
             else:
                 most -= 1

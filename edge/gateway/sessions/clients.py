@@ -43,6 +43,7 @@ GRANT_TIMEOUT = 30.0
 """Seconds that a CONNECT waits for the owner before its connection is closed."""
 _GRANT_ROUND_TRIPS = 20  # by which a slow Kafka extends that
 _STALLED = 3.0  # seconds without progress after which a remote link counts as stalled
+_ENDS_AT_ONCE = 200  # at a stop: about 30 ms of the event loop
 _SWEEP = 1.0  # seconds between checks of the waiting CONNECTs
 _OVERTAKEN = 1.0  # seconds; CONNECTs that arrive closer together take effect in the order of their turns
 _TEMPORARY = frozenset(
@@ -225,8 +226,10 @@ class Clients:
         """Disconnect all clients, and wait this long at most until their ends are reported."""
         if self._sweeper:
             self._sweeper.cancel()
-        for handle in self.handles():
+        for count, handle in enumerate(self.handles(), 1):
             self.end(handle, ReasonCode.SERVER_SHUTTING_DOWN)
+            if not count % _ENDS_AT_ONCE:
+                await asyncio.sleep(0)
         if self._registry:
             self._emptied.clear()
             try:
