@@ -6,7 +6,7 @@
     ├── KafkaUnavailableError  Kafka is unreachable or could not complete a request
     └── NotConfiguredError     a required setting is missing
 
-This module must import only the standard library.
+This module must import no library.
 """
 
 from __future__ import annotations
@@ -14,11 +14,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 
-
-class AdminError(Exception):
-    """An error that the user can fix. The message states the failure, then the remedy."""
-
-    exit_status = 1
+from contracts.admin_error import AdminError as AdminError
 
 
 class UsageError(AdminError):

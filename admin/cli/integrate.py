@@ -16,10 +16,10 @@ from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read
 from admin.errors import AdminError, UsageError
 from admin.integrations.check import Outcome, check_connections
 from admin.integrations.kafka_job import running_kafka_job
-from admin.integrations.worker import build_integrations, reporting, run_worker
 from configuration.integrations.bridge import BrokerUrl
 from configuration.integrations.file import Integrations, read_integrations
 from configuration.startup import configured_text
+from edge.integrations.worker import build_integrations, reporting, run_worker
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.kafka.connection import CONFIG_VARIABLE
 from telemetry.addresses import Address, address_text

@@ -1,1 +1,1 @@
-"""The worker of `sluicemq integrate`. A bridge or webhook is an MQTT client with an APPLICATION's session (ADR 58)."""
+"""The parts of `sluicemq integrate` that need the embedded stack or Kafka: the check and the Spark job."""

@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 
 from admin.errors import AdminError
-from admin.integrations.integration import Integration
 from admin.integrations.kafka_check import check_kafka
 from configuration.integrations.file import Integrations
+from edge.integrations.integration import Integration
 from kafkaio import KafkaConnection
 
 

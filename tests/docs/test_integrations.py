@@ -15,8 +15,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from admin.stack.gateway import MqttAddress
 from bench.up import running_up
 from configuration.integrations.file import read_integrations
-from tests.admin.integrations.systems import HttpEndpoint, OtherBroker, url, written
 from tests.docs.test_references import ROOT
+from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, url, written
 from tests.live.conftest import connect  # noqa: F401 - a fixture
 from tests.live.peers import eventually, within
 

@@ -26,7 +26,7 @@ from identity.database import open_database
 from identity.imports.mosquitto.migration import import_mosquitto
 from identity.passwords import hash_password
 from identity.stored_credentials import StoredCredentials
-from tests.admin.integrations.systems import HttpEndpoint, integrating
+from tests.edge.integrations.systems import HttpEndpoint, integrating
 from tests.identity.providers.tokens import signed
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, V3_1_1, V5, eventually, sibling, within

@@ -14,7 +14,7 @@ from admin.stack.supervisor import Part, Supervisor
 from contracts.kafka_topics import KafkaTopic
 from kafkaio.clients import new_producer
 from kafkaio.topics import create_topics
-from tests.admin.integrations.systems import HttpEndpoint, url, written
+from tests.edge.integrations.systems import HttpEndpoint, url, written
 from tests.live.peers import eventually
 
 pytestmark = pytest.mark.integration

@@ -18,7 +18,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import IntegrationState
 from edge.mqtt.protocol import ProtocolVersion
 from kafkaio.settings_log import SettingsLog
-from tests.admin.integrations.systems import HttpEndpoint, Link, OtherBroker, url, written
+from tests.edge.integrations.systems import HttpEndpoint, Link, OtherBroker, url, written
 from tests.live.peers import eventually
 
 OUTAGE_SECONDS = float(os.environ.get("SLUICEMQ_TEST_OUTAGE_SECONDS", "8"))

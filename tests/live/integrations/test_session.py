@@ -7,7 +7,7 @@ import pytest
 from contracts.integration_session import POSITION_PROPERTY
 from contracts.wall_clock import epoch_ms
 from edge.mqtt.properties import Properties
-from tests.admin.integrations.systems import HttpEndpoint, integrating
+from tests.edge.integrations.systems import HttpEndpoint, integrating
 from tests.live.peers import eventually
 
 pytestmark = pytest.mark.integration

@@ -13,11 +13,11 @@ from urllib.parse import quote
 import httpx
 import msgspec
 
-from admin.integrations.documents import Document
-from admin.integrations.errors import RejectedError
 from configuration.errors import ConfigurationError
 from configuration.integrations.values import Secret
 from configuration.integrations.webhook import PROPERTY_PREFIX, Webhook
+from edge.integrations.documents import Document
+from edge.integrations.errors import RejectedError
 from sluicemq.formats.patterns import Template
 from sluicemq.formats.topics import matches
 from telemetry.version import installed_version

@@ -11,14 +11,14 @@ from functools import partial
 
 import uvloop
 
-from admin.integrations.bridge import BridgeIntegration
-from admin.integrations.integration import Integration
-from admin.integrations.retries import until_first
-from admin.integrations.webhook import WebhookIntegration
 from configuration.errors import ConfigurationError
 from configuration.integrations.file import Integrations
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopics
+from edge.integrations.bridge import BridgeIntegration
+from edge.integrations.integration import Integration
+from edge.integrations.retries import until_first
+from edge.integrations.webhook import WebhookIntegration
 from kafkaio import Kafka, KafkaException
 from kafkaio.clients import new_best_effort_producer
 from kafkaio.offsets import Offsets

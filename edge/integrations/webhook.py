@@ -13,15 +13,15 @@ from typing import NoReturn
 import httpx
 from typing_extensions import override
 
-from admin.integrations import retries
-from admin.integrations.documents import document_of
-from admin.integrations.endpoint import tls_context
-from admin.integrations.errors import IntegrationError, RejectedError
-from admin.integrations.integration import Integration
-from admin.integrations.receiver import Message
-from admin.integrations.requests import Request, Requests
 from configuration.integrations.bridge import Broker
 from configuration.integrations.webhook import Webhook
+from edge.integrations import retries
+from edge.integrations.documents import document_of
+from edge.integrations.endpoint import tls_context
+from edge.integrations.errors import IntegrationError, RejectedError
+from edge.integrations.integration import Integration
+from edge.integrations.receiver import Message
+from edge.integrations.requests import Request, Requests
 from edge.mqtt.packets import Subscription
 from sluicemq.formats.topics import matches
 from sluicemq.kafka.timeouts import Backoff

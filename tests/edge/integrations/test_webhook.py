@@ -10,7 +10,7 @@ import time
 import pytest
 
 from bench.certificates import write_certificates
-from tests.admin.integrations.systems import HttpEndpoint, OtherBroker, integrating
+from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating
 from tests.live.peers import eventually
 
 pytestmark = pytest.mark.integration

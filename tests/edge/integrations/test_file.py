@@ -2,10 +2,10 @@
 
 import pytest
 
-from admin.integrations.worker import build_integrations
 from configuration.errors import ConfigurationError
 from configuration.integrations.file import read_integrations
-from tests.admin.integrations.systems import written
+from edge.integrations.worker import build_integrations
+from tests.edge.integrations.systems import written
 
 BRIDGE = '[bridge.b]\nurl = "mqtts://localhost"\ntopics = [{ filter = "a/#" }]\n'
 WEBHOOK = '[webhook.w]\nfilters = ["a/+site"]\nurl = "http://localhost/hidden"\n'

@@ -11,7 +11,7 @@ from admin.stack.ports import free_ports
 from bench.certificates import write_certificates
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from tests.admin.integrations.systems import Link, OtherBroker, integrating, url
+from tests.edge.integrations.systems import Link, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
 pytestmark = pytest.mark.integration

@@ -7,9 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from admin.integrations.connection import Connection
-from admin.integrations.receiver import WINDOW, Message, Receiver
-from admin.integrations.sender import Publication, Sender
+from edge.integrations.connection import Connection
+from edge.integrations.receiver import WINDOW, Message, Receiver
+from edge.integrations.sender import Publication, Sender
 from edge.mqtt.framing import Framer
 from edge.mqtt.packets import ConnAck, Connect, PubAck, Publish
 from edge.mqtt.protocol import PacketType, ProtocolVersion
@@ -101,7 +101,7 @@ class Simulation:
 
 @pytest.mark.parametrize("seed", range(15))
 async def test_a_message_is_released_only_after_it_has_arrived(monkeypatch, seed):
-    monkeypatch.setattr("admin.integrations.receiver.MAX_HELD_BYTES", BUDGET)
+    monkeypatch.setattr("edge.integrations.receiver.MAX_HELD_BYTES", BUDGET)
     world = Simulation(seed)
     steps = [world.source_sends, world.source_reads, world.target_reads, world.target_answers]
     faults = [world.restart_worker, world.cut_target, world.target_is_full]

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import NoReturn
 
-from admin.integrations.errors import IntegrationError
+from edge.integrations.errors import IntegrationError
 from sluicemq.kafka.timeouts import Backoff
 from telemetry.integrations import IntegrationStats
 

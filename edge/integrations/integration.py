@@ -17,15 +17,15 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import NoReturn
 
-from admin.integrations.connection import Connection, reason_text
-from admin.integrations.endpoint import Endpoint
-from admin.integrations.errors import ConnectionEndedError, IntegrationError
-from admin.integrations.receiver import Message
-from admin.integrations.retries import keep_trying, until_first
-from admin.integrations.session import Session
 from configuration.integrations.bridge import Broker
 from contracts import integration_session
 from contracts.session_event import NEVER
+from edge.integrations.connection import Connection, reason_text
+from edge.integrations.endpoint import Endpoint
+from edge.integrations.errors import ConnectionEndedError, IntegrationError
+from edge.integrations.receiver import Message
+from edge.integrations.retries import keep_trying, until_first
+from edge.integrations.session import Session
 from edge.mqtt.packets import Connect, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion

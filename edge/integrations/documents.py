@@ -6,9 +6,9 @@ import secrets
 
 import msgspec
 
-from admin.integrations.receiver import Message
 from contracts.integration_session import id_and_time
 from contracts.wall_clock import epoch_ms
+from edge.integrations.receiver import Message
 
 
 class Document(msgspec.Struct, omit_defaults=True):

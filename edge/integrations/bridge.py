@@ -12,17 +12,17 @@ from functools import partial
 
 from typing_extensions import override
 
-from admin.integrations.connection import Connection
-from admin.integrations.echoes import Echoes
-from admin.integrations.endpoint import Endpoint
-from admin.integrations.errors import ConnectionEndedError, IntegrationError, RejectedError
-from admin.integrations.integration import Integration
-from admin.integrations.receiver import WINDOW, Message, Receiver
-from admin.integrations.retries import keep_trying, until_first
-from admin.integrations.sender import Publication, Sender
-from admin.integrations.topic_map import TopicMap
 from configuration.integrations.bridge import Bridge, Broker
 from contracts.session_event import NEVER
+from edge.integrations.connection import Connection
+from edge.integrations.echoes import Echoes
+from edge.integrations.endpoint import Endpoint
+from edge.integrations.errors import ConnectionEndedError, IntegrationError, RejectedError
+from edge.integrations.integration import Integration
+from edge.integrations.receiver import WINDOW, Message, Receiver
+from edge.integrations.retries import keep_trying, until_first
+from edge.integrations.sender import Publication, Sender
+from edge.integrations.topic_map import TopicMap
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion

@@ -7,7 +7,7 @@ IntegrationError           the attempt has failed, and is repeated
 
 from __future__ import annotations
 
-from admin.errors import AdminError
+from contracts.admin_error import AdminError
 
 
 class IntegrationError(AdminError):

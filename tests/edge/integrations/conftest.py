@@ -2,13 +2,13 @@
 
 import pytest
 
-from tests.admin.integrations.systems import OtherBroker
+from tests.edge.integrations.systems import OtherBroker
 from tests.live.conftest import connect  # noqa: F401 - a fixture
 
 
 @pytest.fixture
 async def local(tmp_path, monkeypatch):
-    monkeypatch.setattr("admin.integrations.retries.LONGEST_PAUSE_SECONDS", 0.25)
+    monkeypatch.setattr("edge.integrations.retries.LONGEST_PAUSE_SECONDS", 0.25)
     async with OtherBroker("mosquitto", tmp_path, "allow_anonymous true\nmax_packet_size 1100000") as broker:
         yield broker.address
 

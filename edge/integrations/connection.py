@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import TypeVar, cast
 
-from admin.integrations.errors import ConnectionEndedError, IntegrationError
+from edge.integrations.errors import ConnectionEndedError, IntegrationError
 from edge.mqtt.client import ClientConnection, ClientLimits
 from edge.mqtt.events import (
     ConnAckReceived,

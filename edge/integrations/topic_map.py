@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
-from admin.integrations.errors import RejectedError
 from configuration.integrations.bridge import BridgedTopics
+from edge.integrations.errors import RejectedError
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import covers, matches, validate_topic
 

@@ -8,11 +8,11 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from admin.integrations.connection import Connection
-from admin.integrations.errors import IntegrationError
 from configuration.errors import ConfigurationError
 from configuration.integrations.bridge import Broker, BrokerUrl
 from configuration.integrations.values import Tls
+from edge.integrations.connection import Connection
+from edge.integrations.errors import IntegrationError
 from edge.mqtt.packets import Connect, Publish
 from sluicemq.formats.text_files import TextFileError, read_text
 

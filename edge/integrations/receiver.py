@@ -8,8 +8,8 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from admin.integrations.connection import Connection
 from contracts.integration_session import POSITION_PROPERTY, queue_offset
+from edge.integrations.connection import Connection
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from telemetry.integrations import IntegrationStats

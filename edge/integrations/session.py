@@ -6,11 +6,11 @@ from collections.abc import Callable
 
 import msgspec
 
-from admin.integrations.connection import Connection
-from admin.integrations.documents import document_of
-from admin.integrations.errors import IntegrationError
-from admin.integrations.receiver import WINDOW, Message, Receiver
-from admin.integrations.sender import EXPIRED, Publication, Sender
+from edge.integrations.connection import Connection
+from edge.integrations.documents import document_of
+from edge.integrations.errors import IntegrationError
+from edge.integrations.receiver import WINDOW, Message, Receiver
+from edge.integrations.sender import EXPIRED, Publication, Sender
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.wire import UNLIMITED_PACKET_SIZE

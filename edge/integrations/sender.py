@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import cast
 
-from admin.integrations.connection import Connection, reason_text
-from admin.integrations.errors import ConnectionEndedError, IntegrationError
-from admin.integrations.receiver import WINDOW
+from edge.integrations.connection import Connection, reason_text
+from edge.integrations.errors import ConnectionEndedError, IntegrationError
+from edge.integrations.receiver import WINDOW
 from edge.mqtt.events import DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.properties import NO_PROPERTIES, Properties

@@ -14,10 +14,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from admin.integrations.worker import build_integrations
 from admin.stack.gateway import MqttAddress
 from admin.stack.ports import LOOPBACK, free_ports
 from configuration.integrations.file import read_integrations
+from edge.integrations.worker import build_integrations
 from tests.live.peers import eventually
 
 
