@@ -218,7 +218,7 @@ def test_the_number_of_devices_sizes_the_routers_heaps(printed, monkeypatch, tmp
 
     heap = f"{heap_for_devices(1_000_000)}m"
     (file := tmp_path / "sluicemq.toml").write_text("devices = 1_000_000")
-    assert heaps("router --devices 100000") == heaps("sink --devices 1000000") == (None, None)
+    assert heaps("router --devices 50000") == heaps("sink --devices 1000000") == (None, None)
     assert heaps("router --config", str(file)) == (heap, heap)
     monkeypatch.setenv("SLUICEMQ_DEVICES", "1000000")
     assert heaps("router --conf spark.driver.memory=9g") == ("9g", heap)
