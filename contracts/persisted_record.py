@@ -24,6 +24,8 @@ EVENT = "event"
 """First header of an event; its value is the kind."""
 
 _UNCOUNTED = b"uncounted"
+_USUAL_HEADERS = 8  # of a routed message without MQTT 5 properties
+_HEADER_BYTES = 150  # of Python objects
 _PACKET_IDS = 65_535
 _HIGHEST_OFFSET = (1 << 63) - 1
 _OFFSETS = msgspec.json.Decoder(tuple[Annotated[int, msgspec.Meta(ge=0, le=_HIGHEST_OFFSET)], ...])
@@ -72,6 +74,13 @@ class Message(msgspec.Struct, frozen=True):
     """All headers of the record, as read; `publish_record` and `decode_route` read them."""
     queued_at_ms: int = 0
     """The record's timestamp; read only for an integration."""
+
+    @property
+    def content_bytes(self) -> int:
+        """About the memory of its payload and MQTT 5 properties."""
+        if len(self.headers) <= _USUAL_HEADERS:
+            return len(self.value)
+        return len(self.value) + sum(_HEADER_BYTES + len(value or b"") for _, value in self.headers)
 
 
 @dataclass(frozen=True, slots=True)

@@ -148,6 +148,8 @@ class ConnectRequested:
     """When the client connected, by the cluster's clock: if it has waited, or if an edge's intake replaces `at_ms`."""
     credentials: str = ""
     """The provider and name that authenticated it, such as `basic:sensors`; empty without authentication."""
+    is_stranger: bool = False
+    """Whether it has an integration's client id, but is no integration that resumes its session."""
 
     @property
     def received_at_ms(self) -> int:

@@ -281,6 +281,8 @@ class IntegrationState:
     last_error: str | None = None
     last_error_at_ms: int | None = None
     failing: tuple[FailingCheck, ...] = ()
+    refused: tuple[FailingCheck, ...] = ()
+    """The latest topics and filters that a broker or endpoint refuses, named `topic 'a/b'` or `filter 'a/#'`."""
 
 
 ComponentState = GatewayState | RouterState | SinkState | IntegrationState

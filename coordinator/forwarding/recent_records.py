@@ -14,8 +14,7 @@ MAX_BYTES = 64 << 20
 _SECONDS = 30.0
 """How long a record is kept at least, if there is room. A working sink is about two of its batches behind."""
 _RECORD_BYTES = 1_200  # the memory of a decoded message and its usual headers
-_USUAL_HEADERS = 8  # of a routed message without MQTT 5 properties
-_HEADER_BYTES, _OFFSET_BYTES = 150, 40
+_OFFSET_BYTES = 40
 
 
 class RecentRecords:
@@ -55,7 +54,4 @@ def _size(record: Message | Event) -> int:
     """An estimate of its memory."""
     if isinstance(record, Event):
         return _RECORD_BYTES + _OFFSET_BYTES * len(record.offsets)
-    size = _RECORD_BYTES + len(record.value)
-    if len(record.headers) > _USUAL_HEADERS:
-        size += sum(_HEADER_BYTES + len(value or b"") for _, value in record.headers)
-    return size
+    return _RECORD_BYTES + record.content_bytes

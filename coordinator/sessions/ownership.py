@@ -26,6 +26,7 @@ from contracts import presence_record
 from contracts.application_progress import Progress, updated
 from contracts.command_answer import DONE, NO_SESSION, NOT_CONNECTED
 from contracts.deadlines import push_deadline
+from contracts.integration_session import marking_filter
 from contracts.presence_record import (
     CLEAN_START,
     DELETED,
@@ -120,6 +121,8 @@ MOST_EFFECTS = 20_000
 """A step ends no further session once it has this many effects, because CONNECTs wait for its transaction."""
 
 _NO_SESSIONS = Census()
+
+_CLIENT_IDENTIFIER_NOT_VALID = 0x85
 
 Process = tuple[str, str]
 """A node id and the id of one of its incarnations, which records store as `boot`."""
@@ -240,6 +243,9 @@ class Ownership:
         session = self._sessions.get(client_id)
         if session is not None and is_superseded(event, session, now_ms):
             yield rejection(client_id, event, SESSION_TAKEN_OVER)
+            return
+        if event.is_stranger and marking_filter(client_id) in self._subscriptions.of(client_id):
+            yield rejection(client_id, event, _CLIENT_IDENTIFIER_NOT_VALID)
             return
         if session is None or session.state == OFFLINE:
             yield from self._wills.keep(client_id, event.connection, event.will)

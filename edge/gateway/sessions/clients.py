@@ -13,6 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
+from contracts.integration_session import CLIENT_ID_PREFIX, CONNACK_PROPERTY
 from contracts.link.port import Done
 from contracts.presence_record import NODE_LOST
 from contracts.session_event import ConnectionEnded as Ended
@@ -281,6 +282,8 @@ class Clients:
             will_of(connection),
             connected_at_ms=self._connected_at_ms(handle),
             credentials=connection.credentials,
+            is_stranger=handle.client_id.startswith(CLIENT_ID_PREFIX)
+            and (handle.clean_start or not handle.is_integration),
         )
         self._send(handle, request)
 
@@ -297,6 +300,7 @@ class Clients:
             properties=Properties(
                 authentication_data=connection.authentication_data,
                 session_expiry_interval=handle.expiry if is_shortened else None,  # [MQTT-3.2.2-21]
+                user_properties=(CONNACK_PROPERTY,) if handle.is_integration else (),
             ),
             now=self._loop.time(),
         )

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from contracts import probe_record
 from contracts.application_progress import Progress
+from contracts.integration_session import IN_FLIGHT_BYTES, KEEP_CODE
 from contracts.persisted_record import Message
 from contracts.routed_record import decode_route
 from contracts.shared_record import is_of_dispatcher
@@ -21,6 +22,7 @@ from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
+from edge.pacing import Pace
 from kafkaio import Message as KafkaMessage
 from kafkaio.records import position_of, record_headers
 from sluicemq.formats.errors import RecordError
@@ -30,29 +32,6 @@ log = logging.getLogger(__name__)
 
 MAX_REQUEUED = 50_000
 """Behind an unfinished message. The progress lists them, and must fit in a Kafka record."""
-_GRAIN = 0.05  # seconds of unused allowance that carry over, because timers fire late
-
-
-class BacklogRate:
-    """Limits the rate of one APPLICATION's backlog, independently of the timers' resolution. No I/O."""
-
-    def __init__(self, rate: float, now: float) -> None:
-        """`rate` is in messages per second, 0 for no limit."""
-        self._interval = 1.0 / rate if rate else 0.0
-        self._next_at = self._counted_at = now
-
-    def wait(self, now: float) -> float:
-        """0 if a message may be sent now, which counts it; otherwise the seconds to wait."""
-        if self._next_at > now:
-            return self._next_at - now
-        if self._interval:
-            self._counted_at = max(self._next_at, now - _GRAIN)
-            self._next_at = self._counted_at + self._interval
-        return 0.0
-
-    def refund(self) -> None:
-        """The message that `wait` has just counted was not sent."""
-        self._next_at = self._counted_at
 
 
 @dataclass(frozen=True)
@@ -117,13 +96,15 @@ class ApplicationFeed:
         self._releases = deque(self.reading.received_offsets)
         self._unsent: deque[Message] = deque()
         self._bytes = 0
-        self._in_flight: set[int] = set()
+        self._in_flight: dict[int, int] = {}
+        """The sizes, by offset."""
+        self._in_flight_bytes = 0
         self._sent_before = set(start.sent or ())
         self._is_guessed = start.sent is None
         self._unknown = sender.window if start.sent is None else 0
         self._replay_end = start.replay_end
         self._read_end = 0
-        self._pace = BacklogRate(bounds.replay_rate, self._loop.time())
+        self._pace = Pace(bounds.replay_rate, self._loop.time())
         self._timer: asyncio.TimerHandle | None = None
         self._is_held = False
         self._is_over = False
@@ -197,7 +178,7 @@ class ApplicationFeed:
                 self._unknown -= 1
                 self._sent_before.add(offset)
             self._unsent.append(message)
-            self._bytes += len(value)
+            self._bytes += message.content_bytes
         self._counters.repeated_records += self.reading.repeated - repeats
 
     def reached(self, end: int) -> None:
@@ -221,13 +202,15 @@ class ApplicationFeed:
             self._sender.release(self._releases.popleft())
         while self._unsent and not self._releases and self._may_send(self._unsent[0].offset):
             message = self._unsent.popleft()
-            self._bytes -= len(message.value)
+            size = message.content_bytes
+            self._bytes -= size
             dup = message.offset in self._sent_before
             is_uncertain = self._is_guessed and message.offset < self._replay_end
             if self._sender.send(
                 message, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
             ):
-                self._in_flight.add(message.offset)
+                self._in_flight[message.offset] = size
+                self._in_flight_bytes += size
             else:
                 self._done(message.offset)
                 if message.offset < self._replay_end:
@@ -240,13 +223,15 @@ class ApplicationFeed:
         if self._is_over:
             return
         for message in messages:
-            self._bytes -= len(message.value)
+            self._bytes -= message.content_bytes
             self.reading.done(message.offset)
         self._reporting.gather(self)
         self.pump()
 
     def _may_send(self, offset: int) -> bool:
-        if not self._sender.can_send(offset):
+        if not self._sender.can_send(offset) or self._in_flight_bytes >= IN_FLIGHT_BYTES:
+            return False
+        if self.reading.is_keeping and not self._can_requeue:
             return False
         if offset >= self._replay_end:
             return True
@@ -282,22 +267,30 @@ class ApplicationFeed:
     def completed(self, event: DeliveryCompleted) -> None:
         """Handle PUBACK, PUBCOMP or a negative PUBREC."""
         offset = event.message.tag
-        if isinstance(offset, int):
+        if not isinstance(offset, int):
+            return
+        if event.reason_code == KEEP_CODE and self._sender.sends_positions:
+            self._leave_window(offset)
+            self.reading.is_keeping = True
+        else:
             self._done(offset, self._sender.completion(event.packet_id, self.pump))
-            self.pump()
+        self.pump()
 
     def received(self, event: DeliveryReceived) -> None:
         """Log PUBREC, then send PUBREL (I5)."""
         offset = event.message.tag
         if not isinstance(offset, int):
             return
-        self._in_flight.discard(offset)
-        self._sent_before.discard(offset)
+        self._leave_window(offset)
         self.reading.received(offset)
         self._reporting.note(self, self._sender.reception(event.packet_id))
+        self.pump()
+
+    def _leave_window(self, offset: int) -> None:
+        self._in_flight_bytes -= self._in_flight.pop(offset, 0)
+        self._sent_before.discard(offset)
 
     def _done(self, offset: int, durable: Callable[[], None] | None = None) -> None:
-        self._in_flight.discard(offset)
-        self._sent_before.discard(offset)
+        self._leave_window(offset)
         self.reading.done(offset)
         self._reporting.gather(self, durable)

@@ -39,6 +39,8 @@ class Reading:
         """Everything before this offset has been read."""
         self.repeated = 0
         """The number of duplicates."""
+        self.is_keeping = False
+        """Whether a message stays for the next connection. The floor cannot pass it, so later ones need no memory."""
         self._ahead = Repeats.from_json(progress.marks)
         self._behind = Repeats.from_json(progress.marks)
         self._deduplication: str | None = progress.marks
@@ -73,7 +75,8 @@ class Reading:
         if self._ahead.is_repeat(route.partition, route.offset, _NO_CLIENT, route.filter):
             self.repeated += 1
             return RecordKind.NOTHING
-        self._window.append((offset, route))
+        if not self.is_keeping:
+            self._window.append((offset, route))
         if offset in self._done:
             self._advance()
             return RecordKind.NOTHING

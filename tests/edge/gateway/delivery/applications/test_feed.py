@@ -117,6 +117,15 @@ async def test_messages_are_sent_in_order_within_the_window() -> None:
     assert here.told == [(Progress(0, acked=(1, 2)), None)]
 
 
+async def test_the_window_also_limits_bytes(monkeypatch: Any) -> None:
+    monkeypatch.setattr(feeds, "IN_FLIGHT_BYTES", 50_000)
+    here = Setting(bounds=Bounds(100, 50_000))
+    here.take(*range(5), properties=MessageProperties(user_properties=[("large", "x" * 30_000)]))
+    assert (here.sent(), here.held) == ([(0, False), (1, False)], [True])
+    here.answer(PubAck(packet_id(0)))
+    assert here.sent() == [(2, False)]
+
+
 async def test_acknowledgements_are_batched(monkeypatch: Any) -> None:
     monkeypatch.setattr(progress_reporter, "AT_MOST", 3)
     here = Setting()
@@ -314,7 +323,7 @@ async def test_the_backlog_is_paced_and_live_messages_follow_it(monkeypatch: Any
         paces.append(FakePace(rate, now))
         return paces[-1]
 
-    monkeypatch.setattr(feeds, "BacklogRate", make)
+    monkeypatch.setattr(feeds, "Pace", make)
     here = Setting(replay_end=3, bounds=Bounds(100, 10_000, 7))
     here.take(*range(6))
     assert here.sent() == []

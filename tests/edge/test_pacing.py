@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from edge.gateway.delivery.applications.feed import BacklogRate
+from edge.pacing import Pace
 
 
-def taken(pace: BacklogRate, now: float) -> int:
+def taken(pace: Pace, now: float) -> int:
     count = 0
     while not pace.wait(now):
         count += 1
@@ -17,7 +17,7 @@ def taken(pace: BacklogRate, now: float) -> int:
 @pytest.mark.parametrize("rate", [0.5, 3.0, 1_000.0, 20_000.0])
 @pytest.mark.parametrize("tick", [0.000_1, 0.007, 0.04])
 def test_the_pace_approaches_but_never_exceeds_the_rate(rate: float, tick: float) -> None:
-    pace = BacklogRate(rate, 100.0)
+    pace = Pace(rate, 100.0)
     count = 0
     for number in range(int(2 / tick)):
         now = 100.0 + number * tick
@@ -27,16 +27,16 @@ def test_the_pace_approaches_but_never_exceeds_the_rate(rate: float, tick: float
 
 
 def test_a_pause_does_not_cause_a_burst() -> None:
-    pace = BacklogRate(100.0, 0.0)
+    pace = Pace(100.0, 0.0)
     assert taken(pace, 0.0) == 1
     assert taken(pace, 50.0) <= 7
 
 
 def test_the_pace_reports_when_to_retry() -> None:
-    pace = BacklogRate(4.0, 0.0)
+    pace = Pace(4.0, 0.0)
     assert [pace.wait(0.0), pace.wait(0.0), pace.wait(0.25)] == [0.0, 0.25, 0.0]
 
 
 def test_no_rate_means_unlimited() -> None:
-    pace = BacklogRate(0.0, 0.0)
+    pace = Pace(0.0, 0.0)
     assert not any(pace.wait(0.0) for _ in range(10_000))
