@@ -22,7 +22,11 @@ STATES = STARTING, STANDBY, RUNNING, RETRYING, STOPPED = (
     "retrying",
     "stopped",
 )
-_MAX_ERROR_LENGTH = 500
+TOPIC, FILTER = "topic", "filter"
+"""What can be refused."""
+_MAX_ERROR_LENGTH, _MAX_NAME_LENGTH = 500, 200
+_MOST_REFUSED = 5  # of each kind
+_REFUSED_MS = 300_000  # for which one is reported; a filter is tried again sooner
 _LABELS = ("integration", "kind")
 
 log = logging.getLogger(__name__)
@@ -47,6 +51,9 @@ class IntegrationStats:
     has_stopped: bool = False
     """Any thread may set it. It overrides what a thread that was left behind still reports."""
     _failing: dict[str, FailingCheck] = field(default_factory=dict)
+    _refused: dict[str, tuple[FailingCheck, int]] = field(default_factory=dict)
+    """With the time of the latest refusal, in that order."""
+    _logged: str | None = None
     _started_at_ms: int = field(default_factory=epoch_ms)
 
     @property
@@ -56,19 +63,38 @@ class IntegrationStats:
             return STOPPED
         return RETRYING if self._failing else self.role
 
-    def note(self, error: str) -> str:
+    def note(self, error: str, topic: str | None = None) -> str:
         """Record an error, which must contain no secret, and return it as shown. A repeat is not logged."""
-        error = printable(error)[:_MAX_ERROR_LENGTH]
-        if error != self.last_error:
-            log.warning("Integration %s: %s", self.name, error)
+        about = "" if topic is None else f", on a message to {topic[:_MAX_NAME_LENGTH]!r}"
+        shown = printable(error[:_MAX_ERROR_LENGTH] + about)
+        if error != self._logged:
+            log.warning("Integration %s: %s", self.name, shown)
         self.errors += 1
-        self.last_error, self.last_error_at_ms = error, epoch_ms()
-        return error
+        self._logged, self.last_error, self.last_error_at_ms = error, shown, epoch_ms()
+        return shown
 
-    def failed(self, part: str, error: str) -> None:
+    def failed(self, part: str, error: str, topic: str | None = None) -> None:
         """Record an error that makes messages wait, until this part has `recovered`."""
         since_ms = earlier.since_ms if (earlier := self._failing.get(part)) else epoch_ms()
-        self._failing = self._failing | {part: FailingCheck(part, self.note(error), since_ms)}
+        self._failing = self._failing | {part: FailingCheck(part, self.note(error, topic), since_ms)}
+
+    def refused(self, kind: str, name: str, reason: str) -> None:
+        """Record that a `TOPIC`'s message becomes a dead letter, or that a `FILTER` is not granted."""
+        subject, refused = _subject(kind, name), dict(self._refused)
+        if kind == TOPIC:
+            self.note(f"a message goes to the dead-letter topic: {reason}", name)
+        else:
+            self.note(f"the {subject} is refused: {reason}")
+        earlier = refused.pop(subject, None)
+        since_ms = earlier[0].since_ms if earlier else epoch_ms()
+        refused[subject] = FailingCheck(subject, printable(reason[:_MAX_ERROR_LENGTH]), since_ms), epoch_ms()
+        if len(of_kind := [one for one in refused if one.startswith(kind)]) > _MOST_REFUSED:
+            del refused[of_kind[0]]
+        self._refused = refused
+
+    def allowed(self, kind: str, name: str) -> None:
+        """Undo `refused`."""
+        self._refused = {one: known for one, known in self._refused.items() if one != _subject(kind, name)}
 
     def recovered(self, part: str) -> None:
         """End a part's failure, if it has one."""
@@ -99,7 +125,12 @@ class IntegrationStats:
             last_error=self.last_error,
             last_error_at_ms=self.last_error_at_ms,
             failing=() if self.has_stopped else tuple(self._failing.values()),
+            refused=tuple(one for one, at_ms in self._refused.values() if epoch_ms() - at_ms < _REFUSED_MS),
         )
+
+
+def _subject(kind: str, name: str) -> str:
+    return f"{kind} {name[:_MAX_NAME_LENGTH]!r}"
 
 
 class IntegrationCollector(Collector):

@@ -1,13 +1,16 @@
-"""A bridge and a batched webhook, beside one APPLICATION and a Mosquitto bridge; and the worker's memory."""
+"""A bridge and a batched webhook, beside one APPLICATION and a Mosquitto bridge; and what a dead target costs."""
 
 from __future__ import annotations
 
+import asyncio
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from admin.demo.client import Client
 from admin.stack.integrations import SECONDS_TO_START, STARTED, WORKER
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
@@ -19,9 +22,11 @@ from bench.load.process import Measured, run
 from bench.load.webhooks import WebhookLoad
 from bench.processes import resident_bytes
 from bench.statistics import median
+from edge.mqtt.packets import Connect
 
 _APPLICATION, _BRIDGE, _WEBHOOK = "one APPLICATION", "bridge to Mosquitto", "webhook, batches of 500"
 _WARM_UP_SECONDS, _TIMEOUT_SECONDS = 60.0, 900.0
+_LARGE_MESSAGES, _SETTLE_SECONDS = 300, 10.0
 _FILE = """
 [bridge.bench]
 url = "mqtt://{host}:{remote}"
@@ -66,17 +71,31 @@ def measure_integrations(environment: Environment) -> Result:
         sizes: list[int] = []
         waiting = replace(posted, tree="waiting", backlog=environment.million)
         backlog = run(waiting, _TIMEOUT_SECONDS, lambda: sizes.append(resident_bytes(processes[WORKER])))
+        environment.notify("large messages for both, while their targets are down")
+        held = asyncio.run(_held_by_gateway(ours, shared.stack.pid(shared.stack.mqtt[-1].node)))
     errors = sum(abs(one["missing"]) for runs in (*rounds.values(), [backlog]) for one in runs)
     result.figures = [
         *_rate_figures(rounds),
         Figure(
             f"the worker's peak memory, {waiting.backlog:,} waiting", max(sizes) / 2**20, "MiB", at_most(150)
         ),
+        Figure("a gateway's memory for a dead target, messages of 1 MB", held / 2**20, "MiB", at_most(64)),
         Figure("that backlog into the webhook", _rate(backlog), "msg/s"),
         Figure("lost or duplicated", errors, "", at_most(0)),
     ]
     result.details = {"rounds": rounds}
     return result
+
+
+async def _held_by_gateway(ours: Broker, gateway: int) -> float:
+    """The bytes by which the worker's gateway grows for each of the two integrations."""
+    before = resident_bytes(gateway)
+    client = await Client.connect(LOOPBACK, ours.ports[0], Connect("large"))
+    for _ in range(_LARGE_MESSAGES):
+        await client.publish("waiting/large", os.urandom(1_000_000), 1)
+    await asyncio.sleep(_SETTLE_SECONDS)
+    await client.disconnect()
+    return (resident_bytes(gateway) - before) / 2
 
 
 @contextmanager

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import re
+from dataclasses import dataclass, field
 from typing import Annotated, Literal, Self
 from urllib.parse import urlsplit
 
 from pydantic import BeforeValidator, Field, model_validator
 
-from configuration.integrations.values import ONE_OR_MORE, Pattern, Secret, Table, Tls, Topic, parsed_by
-from sluicemq.formats.topics import validate_topic
+from configuration.integrations.values import ONE_OR_MORE, Pattern, Rate, Secret, Table, Tls, Topic, parsed_by
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, SHARE_PREFIX, validate_topic
 from telemetry.addresses import address_text
 
-_PORTS = {"mqtt": 1883, "mqtts": 8883}
+_PORTS = {"mqtt": 1883, "mqtts": 8883, "ws": 80, "wss": 443}
 
 
 @dataclass(frozen=True)
@@ -22,6 +23,8 @@ class BrokerUrl:
     host: str
     port: int
     is_tls: bool = False
+    path: str | None = field(default=None, repr=False)
+    """Only for WebSocket. It includes any query, which may be secret."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -30,15 +33,20 @@ class BrokerUrl:
             raise ValueError("move the login from the URL to username and password")
         try:
             url = urlsplit(text.strip())
-            if url.scheme in _PORTS and url.hostname and not (url.path.strip("/") or url.query):
+            is_websocket = url.scheme.startswith("ws")
+            path = (url.path or "/mqtt") + (url.query and f"?{url.query}")
+            has_valid_path = is_websocket or not (url.path.strip("/") or url.query)
+            if url.scheme in _PORTS and url.hostname and has_valid_path and not re.search(r"[^!-~]", path):
                 url.hostname.encode("idna")
-                return cls(url.hostname, url.port or _PORTS[url.scheme], url.scheme == "mqtts")
+                port = url.port or _PORTS[url.scheme]
+                return cls(url.hostname, port, url.scheme in ("mqtts", "wss"), path if is_websocket else None)
         except ValueError:
             pass
-        raise ValueError("write mqtt://HOST[:PORT], or mqtts://HOST[:PORT] for TLS")
+        raise ValueError("write mqtt://HOST[:PORT] or ws://HOST[:PORT][/PATH], with mqtts or wss for TLS")
 
     def __str__(self) -> str:
-        return f"{'mqtts' if self.is_tls else 'mqtt'}://{address_text(self.host, self.port)}"
+        scheme = ("mqtt" if self.path is None else "ws") + ("s" if self.is_tls else "")
+        return f"{scheme}://{address_text(self.host, self.port)}"
 
 
 def _prefix(text: str) -> str:
@@ -63,13 +71,15 @@ class Broker(Tls):
     username: str | None = None
     password: Secret | None = None
     keep_alive_seconds: int = Field(default=15, ge=1, le=65_535)
+    alpn: str | None = Field(default=None, pattern=r"^[!-~]{1,255}$")
+    """The protocol name for the TLS handshake."""
 
     @model_validator(mode="after")
     def _is_consistent(self) -> Self:
         if self.password and self.username is None:
             raise ValueError("a password needs a username")
-        if (self.ca_file or self.cert_file) and not all(url.is_tls for url in self.url):
-            raise ValueError("certificates need a url that begins with mqtts://")
+        if (self.ca_file or self.cert_file or self.alpn) and not all(url.is_tls for url in self.url):
+            raise ValueError("certificates and alpn need a url that begins with mqtts:// or wss://")
         return self
 
 
@@ -82,6 +92,23 @@ class BridgedTopics(Table):
     remote_prefix: Prefix = ""
     qos: Literal[0, 1] = 1
     """The highest."""
+    remote_topic: Topic | None = None
+    """The remote name of the one topic that `filter` is."""
+
+    @model_validator(mode="after")
+    def _is_consistent(self) -> Self:
+        has_wildcard = not {"+", "#"}.isdisjoint(self.filter.filter)
+        if self.remote_topic and (has_wildcard or self.local_prefix or self.remote_prefix):
+            raise ValueError("remote_topic renames one topic: remove the prefixes and the filter's wildcards")
+        for prefix, inward in (
+            (self.local_prefix, "out"),
+            (self.remote_prefix or self.remote_topic or "", "in"),
+        ):
+            if prefix.startswith((SHARE_PREFIX, EXCLUSIVE_PREFIX)) and self.direction != inward:
+                raise ValueError(f'{prefix!r} can only be subscribed to: set direction = "{inward}"')
+            if prefix.startswith(SHARE_PREFIX) and not re.match(r"\$share/[^/]+/", prefix):
+                raise ValueError("write a shared prefix as $share/GROUP/")
+        return self
 
 
 class Bridge(Broker):
@@ -97,5 +124,13 @@ class Bridge(Broker):
     max_in_flight: int = Field(default=1_000, ge=1, le=10_000)
     """Unacknowledged publishes to the remote broker."""
     max_disconnects: int | None = Field(default=None, ge=1)
-    """A message is diverted when the remote broker has closed this many connections on it. By default it waits."""
+    """A message is diverted when the remote broker has closed this many connections on it. Without it, only while
+    the broker accepts others."""
+    max_rate: Rate | None = None
+    retain: bool = True
+    """False clears RETAIN on outbound messages."""
+    state_topic: Topic | None = None
+    """On the remote broker: 1 while the bridge is connected, and 0 as its will."""
+    local_state_topic: Topic | None = None
+    """The same in SluiceMQ."""
     dead_letter_topic: Topic | None = None

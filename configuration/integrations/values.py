@@ -12,6 +12,7 @@ from pydantic import (
     BaseModel,
     BeforeValidator,
     ConfigDict,
+    Field,
     PlainValidator,
     ValidationInfo,
     model_validator,
@@ -57,6 +58,8 @@ File = Annotated[Path, AfterValidator(_beside_file)]
 """A relative path begins at the integrations file."""
 Topic = Annotated[str, parsed_by(_topic)]
 Pattern = Annotated[TopicPattern, parsed_by(TopicPattern.parse)]
+Rate = Annotated[float, Field(gt=0, allow_inf_nan=False)]
+"""The most messages a second that are sent to a target, repeats included."""
 ONE_OR_MORE = BeforeValidator(lambda value: [value] if isinstance(value, str) else value)
 """Accepts a string in place of a list."""
 

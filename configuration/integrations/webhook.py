@@ -7,7 +7,7 @@ from typing import Annotated, Literal, Self
 
 from pydantic import Field, PlainValidator, ValidationInfo, model_validator
 
-from configuration.integrations.values import ONE_OR_MORE, Pattern, Secret, Tls, Topic
+from configuration.integrations.values import ONE_OR_MORE, Pattern, Rate, Secret, Tls, Topic
 from sluicemq.formats.patterns import Template
 
 FIELDS = ("topic", "id", "time", "qos", "content_type")
@@ -46,6 +46,7 @@ class Webhook(Tls):
     headers: dict[str, Text] = Field(default_factory=dict)
     signing_secret: Secret | None = None
     timeout_seconds: float = Field(default=10.0, gt=0, le=3_600)
+    max_rate: Rate | None = None
     dead_letter_topic: Topic | None = None
 
     @model_validator(mode="after")

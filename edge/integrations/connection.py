@@ -47,19 +47,30 @@ class Connection(asyncio.Protocol):
         self.on_writable: Callable[[], None] = lambda: None
         """Called before each write, to add publishes to it."""
         self.is_writable = True
-        self._on_publish = on_publish
+        self.may_retain = True
+        self._on_publish, self._will = on_publish, packet.will
         self._keep_alive = packet.keep_alive
         self._transport: asyncio.Transport | None = None
         self._subacks: dict[int, asyncio.Future[tuple[int, ...]]] = {}
-        self._heard_at = self._completed_at = self._loop.time()
+        self.heard_at = self._completed_at = self._loop.time()
         self._is_flushing = False
+
+    @property
+    def is_subscribing(self) -> bool:
+        """Whether a SUBSCRIBE is unanswered."""
+        return bool(self._subacks)
+
+    def raise_if_ended(self) -> None:
+        """Raises `IntegrationError`."""
+        if self.ended.done():
+            raise self.ended.result() or IntegrationError(f"the connection to {self.name} is closed")
 
     async def answer(self, future: asyncio.Future[_Result]) -> _Result:
         """Wait for the broker; raises `IntegrationError`."""
         await asyncio.wait((future, self.ended), timeout=ANSWER_SECONDS, return_when=asyncio.FIRST_COMPLETED)
         if future.done():
             return future.result()
-        unanswered = IntegrationError(f"{self.name} did not answer")
+        unanswered = ConnectionEndedError(f"{self.name} did not answer", None)
         self.abort(unanswered)
         raise self.ended.result() or unanswered
 
@@ -70,14 +81,6 @@ class Connection(asyncio.Protocol):
             self._subacks[self.core.subscribe(subscriptions)] = suback
             self.flush_soon()
         return await self.answer(suback)
-
-    async def require(self, subscriptions: Sequence[Subscription]) -> None:
-        """Subscribe; raises `IntegrationError` unless each filter gets its QoS."""
-        codes = await self.subscribe(subscriptions) if subscriptions else ()
-        for wanted, code in zip(subscriptions, codes, strict=False):
-            if not wanted.qos <= code <= ReasonCode.GRANTED_QOS_2:
-                reason = reason_text(code) if code else "it grants only QoS 0"
-                raise IntegrationError(f"{self.name} rejected the filter {wanted.filter!r}: {reason}")
 
     async def wait(self) -> None:
         """Return after `close`; raises `IntegrationError` if the connection ends otherwise."""
@@ -91,9 +94,11 @@ class Connection(asyncio.Protocol):
             self._loop.call_soon(self._flush)
 
     def close(self) -> None:
-        """Send the last acknowledgements and DISCONNECT."""
+        """Send the last acknowledgements and DISCONNECT, which discards the will, so that is published first."""
         if not self.ended.done():
             self.ended.set_result(None)
+            if (will := self._will) is not None:
+                self.core.publish(will.topic, will.payload, retain=will.retain and self.may_retain)
             self.core.disconnect()
             self._write()
             # The broker closes first: closing with unread input resets the connection, and can lose what was written.
@@ -112,8 +117,8 @@ class Connection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Handle the broker's packets."""
-        self._heard_at = self._loop.time()
-        self.core.receive_data(data, self._heard_at)
+        self.heard_at = self._loop.time()
+        self.core.receive_data(data, self.heard_at)
         self._handle_events()
         self.flush_soon()
 
@@ -138,13 +143,14 @@ class Connection(asyncio.Protocol):
             if type(event) is PublishReceived:
                 self._on_publish(self, event.packet)
             elif type(event) is DeliveryCompleted:
-                self._completed_at = self._heard_at
+                self._completed_at = self.heard_at
                 self.on_completed(event)
             elif type(event) is SubAckReceived:
                 self._subacks.pop(event.packet.packet_id).set_result(event.packet.reason_codes)
             elif type(event) is ConnAckReceived:
                 self._keep_alive = event.packet.properties.server_keep_alive or self._keep_alive
                 self._loop.call_later(self._keep_alive / 2, self._watch)
+                self.may_retain = event.packet.properties.retain_available != 0
                 self.accepted.set_result(event.packet)
             elif type(event) is ConnectionEnded:
                 self.abort(self._end_of(event.reason_code))
@@ -156,12 +162,12 @@ class Connection(asyncio.Protocol):
     def _watch(self) -> None:
         """Ping even while sending, because QoS 0 proves nothing about the link."""
         now = self._loop.time()
-        if now - self._heard_at > 1.5 * self._keep_alive:
+        if now - self.heard_at > 1.5 * self._keep_alive:
             self.abort(IntegrationError(f"{self.name} does not answer pings"))
         elif not self.core.in_flight:
             self._completed_at = now
         elif now - self._completed_at > ANSWER_SECONDS + self._keep_alive:
-            self.abort(IntegrationError(f"{self.name} does not acknowledge messages"))
+            self.abort(ConnectionEndedError(f"{self.name} does not acknowledge messages", None))
         if not self.ended.done():
             self.core.ping(now)
             self.flush_soon()

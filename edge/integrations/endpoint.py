@@ -13,6 +13,7 @@ from configuration.integrations.bridge import Broker, BrokerUrl
 from configuration.integrations.values import Tls
 from edge.integrations.connection import Connection
 from edge.integrations.errors import IntegrationError
+from edge.integrations.websocket import WebSocketClient
 from edge.mqtt.packets import Connect, Publish
 from sluicemq.formats.text_files import TextFileError, read_text
 
@@ -53,6 +54,8 @@ class Endpoint:
         self._urls = deque(settings.url)
         self._password = settings.password.read().encode() if settings.password else None
         self._tls = tls_context(settings) if any(url.is_tls for url in settings.url) else None
+        if self._tls and settings.alpn:
+            self._tls.set_alpn_protocols([settings.alpn])
 
     def __str__(self) -> str:
         return ", ".join(map(str, self._settings.url))
@@ -91,10 +94,11 @@ class Endpoint:
         return connection
 
     async def _open(self, url: BrokerUrl, connection: Connection) -> None:
+        protocol = connection if url.path is None else WebSocketClient(f"{url}{url.path}", connection)
         try:
             async with asyncio.timeout(_CONNECT_SECONDS):
                 await asyncio.get_running_loop().create_connection(
-                    lambda: connection, url.host, url.port, ssl=self._tls if url.is_tls else None
+                    lambda: protocol, url.host, url.port, ssl=self._tls if url.is_tls else None
                 )
         except OSError as error:
             cause = error.strerror or str(error) or type(error).__name__

@@ -15,6 +15,7 @@ import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import closing
+from dataclasses import replace
 from typing import NoReturn
 
 from configuration.integrations.bridge import Broker
@@ -23,10 +24,12 @@ from contracts.session_event import NEVER
 from edge.integrations.connection import Connection, reason_text
 from edge.integrations.endpoint import Endpoint
 from edge.integrations.errors import ConnectionEndedError, IntegrationError
+from edge.integrations.policy import RefusalPolicy
 from edge.integrations.receiver import Message
-from edge.integrations.retries import keep_trying, until_first
+from edge.integrations.retries import RECONNECT_SECONDS, keep_trying, until_first
 from edge.integrations.session import Session
-from edge.mqtt.packets import Connect, Subscription
+from edge.integrations.subscriber import Subscriber, require
+from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
@@ -35,6 +38,7 @@ from telemetry.integrations import STANDBY, STARTING, IntegrationStats
 
 STANDBY_SECONDS = 1.0
 """How often a standby asks for the exclusive subscription."""
+_RENEWAL_SECONDS = 3_600.0  # of the session that keeps the dead letters, which would expire
 _DECLARATION = Properties(user_properties=(integration_session.CONNECT_PROPERTY,))
 
 
@@ -47,17 +51,23 @@ class Integration(ABC):
         broker: Broker,
         subscriptions: Sequence[Subscription],
         dead_letter_topic: str | None,
+        policy: RefusalPolicy,
+        will: Will | None = None,
     ) -> None:
         self.stats = stats
         self.client_id = integration_session.client_id(stats.name)
         self._gateways = Endpoint(broker)
-        self._subscriptions = subscriptions
+        self._subscriptions, self._policy, self._will = subscriptions, policy, will
+        self._resent = Subscription(integration_session.resent_topic(stats.name), 1, retain_handling=2)
+        self._subscriber = Subscriber([*subscriptions, self._resent], stats)
+        self._local_policy = RefusalPolicy(stats, "publishing", is_sluicemq=True)
         self._topics = f"{integration_session.TOPIC_PREFIX}{stats.name}"
         self._dead_letter_topic = dead_letter_topic or f"{self._topics}/dead-letters"
         # The same for all attempts, so that a takeover frees the claim that was left on a lost gateway.
         self._claimant = f"{self.client_id}-{secrets.token_hex(4)}"
-        self.session = Session(self._accept, stats, self._dead_letter_topic)
+        self.session = Session(self._accept, stats, self._dead_letter_topic, self._local_policy)
         self.is_active = False
+        self._had_session = False
 
     @abstractmethod
     def _clear(self) -> None:
@@ -89,7 +99,7 @@ class Integration(ABC):
         for _ in self._gateways.each_address():
             with closing(await self._connect_claimant()) as connection:
                 await self._claim(connection)
-                await connection.require(filters)
+                await require(connection, filters)
         return f"SluiceMQ at {self._gateways}"
 
     async def run(self) -> NoReturn:
@@ -106,24 +116,57 @@ class Integration(ABC):
                 self.stats.recovered("broker")
                 await asyncio.sleep(STANDBY_SECONDS)
             self.stats.role = STARTING
-            await until_first(claimant.wait(), self._serve(connected))
+            await self._keep_dead_letters()
+            await until_first(claimant.wait(), self._serve(connected), self._renew())
 
     async def _serve(self, connected: Callable[[], None]) -> NoReturn:
-        while True:  # the receiver closes the connection to change its window
+        while True:  # the receiver closes the connection to change its window, and after looking ahead
             window = self.session.receiver.next_window
-            session = self.session = Session(self._accept, self.stats, self._dead_letter_topic, window)
-            properties = _DECLARATION.changed(session_expiry_interval=NEVER, receive_maximum=window)
-            packet = Connect(self.client_id, ProtocolVersion.V5, clean_start=False, properties=properties)
+            session = Session(self._accept, self.stats, self._dead_letter_topic, self._local_policy, window)
+            self.session, packet = session, replace(_persistent(self.client_id, window), will=self._will)
             try:
                 with closing(await self._gateways.connect(packet, session.receive)) as connection:
+                    if self._had_session and not connection.accepted.result().session_present:
+                        self.stats.note("SluiceMQ has lost the session, with any messages that were waiting")
+                    self._had_session = True
                     session.attach(connection)
-                    await connection.require(self._subscriptions)
+                    await self._subscriber.subscribe(connection)
                     self.is_active = True
                     connected()
-                    await until_first(connection.wait(), self._forward())
+                    await until_first(
+                        connection.wait(),
+                        self._forward(),
+                        self._subscriber.retry(connection),
+                        self._look_ahead(),
+                    )
             finally:
                 self.is_active = False
+                for policy in self._policy, self._local_policy:
+                    policy.restart(asyncio.get_running_loop().time())
                 self._clear()
+
+    async def _look_ahead(self) -> NoReturn:
+        """A window that is full of refused topics looks like an outage. Other topics behind it tell them apart."""
+        while True:
+            await asyncio.sleep(RECONNECT_SECONDS)
+            if self._policy.wants_other_topics(asyncio.get_running_loop().time()):
+                self.session.receiver.look_ahead()
+
+    async def _keep_dead_letters(self) -> None:
+        """A second session subscribes to them and acknowledges none, so that its Kafka topic lists them."""
+        packet = _persistent(integration_session.dead_letters_client_id(self.stats.name), window=1)
+        letters = Subscription(self._dead_letter_topic, 1, retain_handling=2)
+        try:
+            with closing(await self._gateways.connect(packet)) as connection:
+                self._had_session |= connection.accepted.result().session_present
+                await require(connection, [letters, self._resent])
+        except IntegrationError as error:
+            self.stats.note(f"dead letters are published, but not kept for listing: {error}")
+
+    async def _renew(self) -> NoReturn:
+        while True:
+            await asyncio.sleep(_RENEWAL_SECONDS)
+            await self._keep_dead_letters()
 
     async def _connect_claimant(self) -> Connection:
         try:
@@ -146,3 +189,8 @@ class Integration(ABC):
         is_old = code == ReasonCode.TOPIC_FILTER_INVALID
         remedy = "upgrade the gateway" if is_old else f"allow {self._topics}/# in the login's rules"
         raise IntegrationError(f"{connection.name} answered {reason_text(code)} for {topic}: {remedy}")
+
+
+def _persistent(client_id: str, window: int) -> Connect:
+    properties = _DECLARATION.changed(session_expiry_interval=NEVER, receive_maximum=window)
+    return Connect(client_id, ProtocolVersion.V5, clean_start=False, properties=properties)

@@ -8,7 +8,14 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from contracts.integration_session import POSITION_PROPERTY, queue_offset
+from contracts.dead_letter import RESENT_SOURCE, Document, split_origin
+from contracts.integration_session import (
+    CONNACK_PROPERTY,
+    IN_FLIGHT_BYTES,
+    KEEP_CODE,
+    POSITION_PROPERTY,
+    queue_offset,
+)
 from edge.integrations.connection import Connection
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import NO_PROPERTIES, Properties
@@ -20,6 +27,7 @@ MAX_HELD_BYTES = 16 << 20
 """Of QoS 1. QoS 0 has half as much."""
 _MESSAGE_BYTES, _PROPERTY_BYTES = 600, 200  # of Python objects
 _IDLE_SECONDS = 1.0
+_RESENT = f"{RESENT_SOURCE}:"
 
 
 @dataclass(slots=True, eq=False)
@@ -33,12 +41,24 @@ class Message:
     """By `time.monotonic`."""
     size: int
     receiver: Receiver
+    is_inbound: bool
+    """Whether it is from a remote broker."""
+    id_and_time: tuple[str, int] | None = None
+    letter: Document | None = None
+    """If it is resent: its dead letter, without the content."""
     is_finished: bool = False
+    is_kept: bool = False
+    """Whether the broker was told to send it again on the next connection."""
+    repeat: Message | None = None
+    """The same message on a later connection, which is finished with it."""
 
     def finish(self) -> None:
         """Release it, because the other system or the dead-letter topic has it, or it is not to be forwarded."""
-        self.is_finished = True
-        self.receiver.release(self)
+        message: Message | None = self
+        while message is not None:
+            message.is_finished = True
+            message.receiver.release(message)
+            message = message.repeat
 
 
 class Receiver:
@@ -63,6 +83,11 @@ class Receiver:
         self._count = self._held_bytes = self._qos_0_bytes = 0
         self._is_ending = False
         self._is_narrow, self._small_in_a_row = window < WINDOW, 0
+        self.window = window
+        """The Receive Maximum for its connection."""
+        self._kept_topics: set[str] | None = None
+        self._earlier: dict[int, Message] = {}
+        """By packet id, what earlier connections have left unacknowledged."""
         self._position: str | None = None
         self._emptied_at = 0.0
         self.next_window = WINDOW
@@ -74,6 +99,11 @@ class Receiver:
     def held(self) -> int:
         """The number of unacknowledged messages."""
         return len(self._held)
+
+    @property
+    def held_bytes(self) -> int:
+        """Of all messages that it has not released."""
+        return self._held_bytes + self._qos_0_bytes
 
     @property
     def offset(self) -> int | None:
@@ -90,10 +120,40 @@ class Receiver:
             if self._count - count < WINDOW / 10 and self.is_empty.is_set():
                 return
 
+    def successor(self) -> Receiver:
+        """For the next connection, while this one's messages are still forwarded. It recognizes their repeats."""
+        successor = Receiver(self._forward, self._stats, is_local=self._is_local, window=self.next_window)
+        unfinished = (one for one in self._earlier.values() if not one.is_finished)
+        successor._earlier = {one.packet.packet_id: one for one in (*unfinished, *self._held)}
+        return successor
+
+    def look_ahead(self) -> None:
+        """If the window is full, receive the messages of other topics that wait behind it.
+
+        Those of the unfinished topics stay in the session. As soon as any message is finished, it closes the
+        connection, so that the next one begins with them.
+        """
+        if not self._held or self._is_ending or self._kept_topics is not None:
+            return
+        connection = self._connection
+        given = connection.accepted.result().properties
+        window = min(self.window, given.receive_maximum or WINDOW)
+        is_full = len(self._held) >= window or self._held_bytes >= 0.9 * IN_FLIGHT_BYTES
+        if is_full and CONNACK_PROPERTY in given.user_properties:
+            self._kept_topics = {one.packet.topic for one in self._held if not one.is_finished}
+            self._held_bytes = 0
+            for one in self._held:
+                one.is_kept = not one.is_finished
+                connection.core.confirm_publish(one.packet.packet_id, KEEP_CODE if one.is_kept else 0)
+            connection.flush_soon()
+
     def receive(self, connection: Connection, packet: Publish) -> None:
         """Forward a message if there is room for it."""
         self._connection = connection
         message = self._message(packet)
+        if self._kept_topics is not None and packet.qos and packet.topic in self._kept_topics:
+            connection.core.confirm_publish(packet.packet_id, KEEP_CODE)
+            return
         if packet.qos:
             if not self._hold(message):
                 return
@@ -104,13 +164,25 @@ class Receiver:
             return
         self._count += 1
         self.is_empty.clear()
-        self._forward(message)
+        first = self._earlier.pop(packet.packet_id, None) if self._earlier and packet.dup else None
+        if first is None or (first.packet.topic, first.packet.payload) != (packet.topic, packet.payload):
+            self._forward(message)
+        elif first.is_finished:
+            message.finish()
+        else:
+            first.repeat = message
 
     def release(self, message: Message) -> None:
         """Acknowledge what is finished, in the order of arrival [MQTT-4.6.0-2]."""
         held, connection = self._held, self._connection
         if not message.packet.qos:
             self._qos_0_bytes -= message.size
+        if self._kept_topics is not None:
+            if message.packet.qos and not message.is_kept:
+                connection.core.confirm_publish(message.packet.packet_id)
+            if message.packet.qos:
+                connection.close()
+            return
         while held and held[0].is_finished:
             first = held.popleft()
             self._held_bytes -= first.size
@@ -152,7 +224,19 @@ class Receiver:
             size += _size(properties)
             if properties.message_expiry_interval is not None:
                 expires_at = time.monotonic() + properties.message_expiry_interval
-        return Message(packet, position, expires_at, size, self)
+        message = Message(packet, position, expires_at, size, self, not self._is_local)
+        if position is not None and position.startswith(_RESENT):
+            _restore(message)
+        return message
+
+
+def _restore(message: Message) -> None:
+    """Turn a resent dead letter into the message that it was."""
+    packet = message.packet
+    origin, own = split_origin(packet.properties.user_properties)
+    packet.topic, packet.retain = origin.topic, origin.retain
+    packet.properties = packet.properties.changed(user_properties=own)
+    message.id_and_time, message.letter = (origin.id, origin.time), origin
 
 
 def _size(properties: Properties) -> int:

@@ -16,7 +16,7 @@ import msgspec
 from configuration.errors import ConfigurationError
 from configuration.integrations.values import Secret
 from configuration.integrations.webhook import PROPERTY_PREFIX, Webhook
-from edge.integrations.documents import Document
+from contracts.dead_letter import Document
 from edge.integrations.errors import RejectedError
 from sluicemq.formats.patterns import Template
 from sluicemq.formats.topics import matches
@@ -88,11 +88,11 @@ class Requests:
             return msgspec.json.encode(documents if is_batch else first), {"content-type": "application/json"}
         headers = {"content-type": "application/octet-stream"}
         if is_batch:
-            lines = (_payload(one).removesuffix(b"\n") + b"\n" for one in documents)
+            lines = (one.payload_bytes.removesuffix(b"\n") + b"\n" for one in documents)
             return b"".join(lines), headers | {"mqtt-ids": ids}
         if content_type := (first.content_type or "").strip():
             headers["content-type"] = quote(content_type, safe=_HEADER_SIGNS + " ")
-        return _payload(first), headers | {"mqtt-topic": _header_text(first.topic)}
+        return first.payload_bytes, headers | {"mqtt-topic": _header_text(first.topic)}
 
     def _value(self, document: Document, name: str) -> str:
         if name.startswith(PROPERTY_PREFIX):
@@ -106,10 +106,6 @@ class Requests:
 def _header_text(value: str) -> str:
     """Commas, semicolons and quotes have a meaning in headers too."""
     return quote(value, safe="/:$")
-
-
-def _payload(document: Document) -> bytes:
-    return document.payload_base64 or (document.payload or "").encode()
 
 
 def _template(text: Template | Secret) -> Template:

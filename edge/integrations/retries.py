@@ -12,6 +12,8 @@ from sluicemq.kafka.timeouts import Backoff
 from telemetry.integrations import IntegrationStats
 
 FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS = 0.25, 15.0
+RECONNECT_SECONDS = 1.2
+"""From one connect to the next, if a message or filter may have ended the first. AWS IoT Core allows one a second."""
 STEADY_SECONDS = 3.0
 """A connection has recovered when it has lasted this long. One that fails at its first message has not."""
 
@@ -23,6 +25,7 @@ async def keep_trying(
 ) -> NoReturn:
     """Repeat an attempt until cancelled. It calls its argument when it has connected."""
     backoff = Backoff(FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS)
+    loop = asyncio.get_running_loop()
     timers: list[asyncio.TimerHandle] = []
 
     def recovered() -> None:
@@ -31,23 +34,21 @@ async def keep_trying(
 
     try:
         while True:
-            diverted = stats.dead_letters
+            may_be_refusal, began_at = False, loop.time()
             try:
-                await attempt(
-                    lambda: timers.append(asyncio.get_running_loop().call_later(STEADY_SECONDS, recovered))
-                )
+                await attempt(lambda: timers.append(loop.call_later(STEADY_SECONDS, recovered)))
                 recovered()
             except IntegrationError as error:
                 stats.failed(part, str(error))
+                may_be_refusal = error.may_be_refusal
             except Exception as error:  # a bug must not stop the other integrations
                 log.exception("Integration %s has failed", stats.name)
                 stats.failed(part, f"unexpected {type(error).__name__}; see the worker's log")
             finally:
                 while timers:
                     timers.pop().cancel()
-            await asyncio.sleep(backoff.pause())
-            if stats.dead_letters > diverted:  # that message was probably the cause
-                backoff.reset()
+            remaining = began_at + min(RECONNECT_SECONDS, LONGEST_PAUSE_SECONDS) - loop.time()
+            await asyncio.sleep(remaining if may_be_refusal else backoff.pause())
     finally:
         stats.recovered(part)
 

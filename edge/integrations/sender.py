@@ -6,8 +6,8 @@ repeat, and discard it.
 
 from __future__ import annotations
 
+import asyncio
 import time
-from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -15,36 +15,27 @@ from typing import cast
 
 from edge.integrations.connection import Connection, reason_text
 from edge.integrations.errors import ConnectionEndedError, IntegrationError
+from edge.integrations.policy import RefusalPolicy
 from edge.integrations.receiver import WINDOW
+from edge.integrations.refusals import Refusal, Scope, scope_of_disconnect, scope_of_puback
+from edge.integrations.retry_queue import Queued, RetryQueue
 from edge.mqtt.events import DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.properties import NO_PROPERTIES, Properties
-from edge.mqtt.reason_codes import FAILURE, ReasonCode
+from edge.mqtt.reason_codes import FAILURE
+from edge.pacing import Pace
 
 EXPIRED = "its Message Expiry Interval has ended"
-_INVALID = (
-    ReasonCode.MALFORMED_PACKET,
-    ReasonCode.TOPIC_NAME_INVALID,
-    ReasonCode.PACKET_TOO_LARGE,
-    ReasonCode.PAYLOAD_FORMAT_INVALID,
-)
-"""The reasons that lie in the message. Others, such as a quota, can pass."""
 
 
 @dataclass(slots=True, eq=False)
-class Publication:
+class Publication(Queued):
     """A message to send. Its topic must be valid."""
 
-    topic: str
-    payload: bytes
-    done: Callable[[str | None], None]
-    """Called once: with None if the broker has it, otherwise with why it never will."""
-    qos: int = 1
+    payload: bytes = b""
     retain: bool = False
     properties: Properties = NO_PROPERTIES
     expires_at: float | None = None
-    disconnects: int = 0
-    """How often the broker has closed the connection when this was its first message."""
 
 
 class Sender:
@@ -54,72 +45,107 @@ class Sender:
     closes the connection, as MQTT 3 must, soon becomes the only one in flight.
     """
 
-    def __init__(self, max_in_flight: int = WINDOW, max_disconnects: int | None = None) -> None:
-        self._max_in_flight, self._max_disconnects = max_in_flight, max_disconnects
-        self._waiting: deque[Publication] = deque()
+    def __init__(
+        self, policy: RefusalPolicy, max_in_flight: int = WINDOW, max_rate: float | None = None
+    ) -> None:
+        self._policy, self._max_in_flight = policy, max_in_flight
+        self._pace = Pace(max_rate, 0.0) if max_rate else None
+        self._queue = RetryQueue[Publication](policy)
         self._in_flight: dict[Publication, None] = {}
         self._connection: Connection | None = None
         self._on_sent: Callable[[Publication], None] | None = None
-        self.answers = 0
-        """The PUBACKs of the latest connection."""
+        self._timer: asyncio.TimerHandle | None = None
+        self._answers = 0
+        self._is_alone = False
+        self._qos_0_attempt = 0
+        """The latest, until a later message is answered."""
 
     def send(self, publication: Publication) -> None:
         """Queue a message."""
-        self._waiting.append(publication)
+        self._queue.add(publication)
         if self._connection:
             self._connection.flush_soon()
 
     def attach(self, connection: Connection, on_sent: Callable[[Publication], None] | None = None) -> None:
         """Send on this connection, beginning with what the previous one left unacknowledged."""
-        self._connection, self._on_sent, self.answers = connection, on_sent, 0
-        self._waiting.extendleft(reversed(self._in_flight))
+        self._connection, self._on_sent = connection, on_sent
+        self._answers = self._qos_0_attempt = 0
+        self._queue.put_back(self._in_flight, None, _now())
         self._in_flight.clear()
         connection.on_writable = partial(self._fill, connection)
         connection.on_completed = partial(self._completed, connection)
         connection.flush_soon()
 
-    def explain(self, error: ConnectionEndedError) -> IntegrationError:
-        """Give up a message that has evidently caused the end of the connection. Returns the error to show."""
-        if self.answers or not self._in_flight:
-            return error
-        [suspect] = self._in_flight
-        suspect.disconnects += 1
-        if error.reason_code in _INVALID or suspect.disconnects == self._max_disconnects:
-            self._in_flight.clear()
-            suspect.done(str(error))
-        elif suspect.disconnects > 1 and self._max_disconnects is None:
-            return IntegrationError(
-                f"{error} again on a message to {suspect.topic[:200]!r}: if it never accepts that message, set "
-                "max_disconnects"
-            )
-        return error
+    def explain(self, connection: Connection, error: ConnectionEndedError) -> None:
+        """Consider whether a message has caused the end of a connection. Only one that was sent alone is blamed."""
+        scope = scope_of_disconnect(error.reason_code)
+        if connection is not self._connection or scope is Scope.TARGET:
+            return
+        error.may_be_refusal |= bool(self._in_flight or self._qos_0_attempt)
+        if len(self._in_flight) == 1 and not self._qos_0_attempt and not connection.is_subscribing:
+            suspect, _ = self._in_flight.popitem()
+            self._queue.refused(suspect, Refusal(scope, str(error), ends_connection=True), _now())
 
     def _fill(self, connection: Connection) -> None:
-        core, waiting, in_flight, now = connection.core, self._waiting, self._in_flight, time.monotonic()
-        window = min(self._max_in_flight, 1 + self.answers)
-        may_retain = connection.accepted.result().properties.retain_available != 0
-        while waiting and len(in_flight) < window and core.has_room:
-            one = waiting.popleft()
-            message = OutgoingMessage(one.topic, one.payload, one.properties, one.expires_at, one)
-            outcome = core.deliver(message, one.qos, one.retain and may_retain, (), now)
-            if outcome is not DeliveryOutcome.SENT:
-                is_expired = outcome is DeliveryOutcome.DROPPED_EXPIRED
-                one.done(EXPIRED if is_expired else f"it is too large for {connection.name}")
+        queue, in_flight, now = self._queue, self._in_flight, _now()
+        window = min(self._max_in_flight, 1 + self._answers)
+        while len(in_flight) < window and connection.core.has_room and not (in_flight and self._is_alone):
+            if (one := queue.peek(now, is_idle=not in_flight)) is None:
+                if not in_flight:
+                    self._fill_at(connection, queue.retry_at(now))
+                return
+            refusal = self._policy.last_refusal(one.topic)
+            if refusal and self._policy.refuses_unsent(one.topic, now):
+                queue.refused(queue.take(now), Refusal(Scope.MESSAGE, f"{refusal.text} on this topic"), now)
                 continue
-            if self._on_sent:
-                self._on_sent(one)
-            if one.qos:
-                in_flight[one] = None
-            else:
-                one.done(None)
+            goes_alone = refusal is not None and refusal.ends_connection
+            if goes_alone and in_flight:
+                return
+            if self._pace and (seconds := self._pace.wait(now)):
+                self._fill_at(connection, now + seconds)
+                return
+            self._is_alone = goes_alone
+            self._publish(connection, queue.take(now), now)
+
+    def _publish(self, connection: Connection, one: Publication, now: float) -> None:
+        message = OutgoingMessage(one.topic, one.payload, one.properties, one.expires_at, one)
+        retain = one.retain and connection.may_retain
+        outcome = connection.core.deliver(message, one.qos, retain, (), one.expires_at and time.monotonic())
+        if outcome is not DeliveryOutcome.SENT:
+            is_expired = outcome is DeliveryOutcome.DROPPED_EXPIRED
+            text = EXPIRED if is_expired else f"it is too large for {connection.name}"
+            self._queue.refused(one, Refusal(Scope.MESSAGE, text), now)
+            return
+        if self._on_sent:
+            self._on_sent(one)
+        if one.qos:
+            self._in_flight[one] = None
+        else:
+            self._qos_0_attempt = one.attempt
+            one.done(None)
+
+    def _fill_at(self, connection: Connection, at: float | None) -> None:
+        if self._timer:
+            self._timer.cancel()
+        self._timer = None if at is None else asyncio.get_running_loop().call_at(at, connection.flush_soon)
 
     def _completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        one, code, rejection = cast(Publication, event.message.tag), event.reason_code, None
+        one, code = cast(Publication, event.message.tag), event.reason_code
+        refusal = None
         if code >= FAILURE:
-            rejection = f"{connection.name} answered {reason_text(code)}"
-            if code not in (*_INVALID, ReasonCode.NOT_AUTHORIZED):
-                connection.abort(IntegrationError(rejection))  # the later messages are repeated after it
+            refusal = Refusal(scope_of_puback(code), f"{connection.name} answered {reason_text(code)}")
+            if refusal.scope is Scope.TARGET:
+                connection.abort(IntegrationError(refusal.text))  # the later messages are repeated after it
                 return
-        self.answers += 1
+        self._answers += 1
         del self._in_flight[one]
-        one.done(rejection)
+        if one.attempt > self._qos_0_attempt:
+            self._qos_0_attempt = 0
+        if refusal:
+            self._queue.refused(one, refusal, connection.heard_at)
+        else:
+            self._queue.accepted(one, connection.heard_at)
+
+
+def _now() -> float:
+    return asyncio.get_running_loop().time()

@@ -6,18 +6,18 @@ from collections.abc import Callable
 
 import msgspec
 
+from contracts.dead_letter import DEAD_LETTER_PROPERTY, INBOUND, OUTBOUND
 from edge.integrations.connection import Connection
 from edge.integrations.documents import document_of
 from edge.integrations.errors import IntegrationError
+from edge.integrations.policy import RefusalPolicy
 from edge.integrations.receiver import WINDOW, Message, Receiver
 from edge.integrations.sender import EXPIRED, Publication, Sender
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.wire import UNLIMITED_PACKET_SIZE
-from telemetry.integrations import IntegrationStats
+from telemetry.integrations import TOPIC, IntegrationStats
 
-DEAD_LETTER_PROPERTY = "sluicemq-dead-letter"
-"""Its value is `<id> <part>/<parts>`."""
 _HEADER_BYTES = 128  # of a dead letter's packet, besides its topic
 
 
@@ -29,21 +29,22 @@ class Session:
         forward: Callable[[Message], None],
         stats: IntegrationStats,
         dead_letter_topic: str,
+        policy: RefusalPolicy,
         window: int = WINDOW,
     ) -> None:
         self._stats, self._dead_letter_topic = stats, dead_letter_topic
-        self._connection: Connection
+        self.connection: Connection
         self.receiver = Receiver(forward, stats, is_local=True, window=window)
-        self.sender = Sender()
+        self.sender = Sender(policy)
 
     def receive(self, connection: Connection, packet: Publish) -> None:
         """Take a message, which can arrive together with the CONNACK, and so before `attach`."""
-        self._connection = connection
+        self.connection = connection
         self.receiver.receive(connection, packet)
 
     def attach(self, connection: Connection) -> None:
         """Begin to publish."""
-        self._connection = connection
+        self.connection = connection
         self.sender.attach(connection)
 
     def settle(self, message: Message, rejection: str | None) -> None:
@@ -51,10 +52,12 @@ class Session:
         if rejection is None:
             self._stats.forwarded += 1
             message.finish()
+        elif message.is_kept:
+            message.finish()  # it returns, and is settled then
         elif rejection is EXPIRED or DEAD_LETTER_PROPERTY in dict(message.packet.properties.user_properties):
             self.drop(message)  # two integrations would otherwise pass a dead letter back and forth
         else:
-            self._stats.note(f"a message goes to the dead-letter topic: {rejection}")
+            self._stats.refused(TOPIC, message.packet.topic, rejection)
             self._divert(message, rejection)
 
     def drop(self, message: Message) -> None:
@@ -64,9 +67,9 @@ class Session:
 
     def _divert(self, message: Message, reason: str) -> None:
         document, topic = document_of(message), self._dead_letter_topic
-        document.error = reason
+        document.error, document.direction = reason, INBOUND if message.is_inbound else OUTBOUND
         letter = msgspec.json.encode(document)
-        limit = self._connection.accepted.result().properties.maximum_packet_size or UNLIMITED_PACKET_SIZE
+        limit = self.connection.accepted.result().properties.maximum_packet_size or UNLIMITED_PACKET_SIZE
         size = max(_HEADER_BYTES, limit - _HEADER_BYTES - len(topic.encode()))
         parts = [letter[start : start + size] for start in range(0, len(letter), size)]
         remaining = len(parts)
@@ -74,7 +77,7 @@ class Session:
         def done(rejection: str | None) -> None:
             nonlocal remaining
             if rejection:
-                self._connection.abort(
+                self.connection.abort(
                     IntegrationError(f"cannot publish a dead letter to {topic}: {rejection}")
                 )
             elif not (remaining := remaining - 1):
@@ -83,4 +86,6 @@ class Session:
 
         for number, part in enumerate(parts, 1):
             label = DEAD_LETTER_PROPERTY, f"{document.id} {number}/{len(parts)}"
-            self.sender.send(Publication(topic, part, done, properties=Properties(user_properties=(label,))))
+            self.sender.send(
+                Publication(topic, done, 1, part, properties=Properties(user_properties=(label,)))
+            )

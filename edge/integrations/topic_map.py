@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Literal, NamedTuple
+from collections.abc import Callable, Iterable
+from functools import lru_cache
+from typing import Literal, NamedTuple, TypeVar
 
 from configuration.integrations.bridge import BridgedTopics
 from edge.integrations.errors import RejectedError
 from sluicemq.formats.errors import TopicError
-from sluicemq.formats.topics import covers, matches, validate_topic
+from sluicemq.formats.topics import covers, matches, parse_exclusive, parse_share, validate_topic
+
+_Result = TypeVar("_Result")
+_CACHED_TOPICS, _LONGEST_CACHED = 4_096, 128  # topics and their characters: a few MB at most
+
+
+def cached_by_topic(look_up: Callable[[str], _Result]) -> Callable[[str], _Result]:
+    """Remember the results for recent topics, because matching filters one by one is slow."""
+    cached = lru_cache(_CACHED_TOPICS)(look_up)
+    return lambda topic: (cached if len(topic) <= _LONGEST_CACHED else look_up)(topic)
 
 
 class _Tree(NamedTuple):
@@ -27,10 +37,14 @@ class TopicMap:
         wanted: dict[str, int] = {}
         for one in topics:
             if one.direction in (direction, "both"):
-                prefixes = one.local_prefix, one.remote_prefix
-                source, target = prefixes if direction == "out" else reversed(prefixes)
-                filter = source + one.filter.filter
-                self._trees.append(_Tree(filter, source, target, target + one.filter.filter))
+                tree = _tree(one, is_outbound=direction == "out")
+                filter = tree.filter
+                self._trees.append(tree)
+                if (delivered := delivered_filter(filter)) != filter:
+                    removed = len(filter) - len(delivered)
+                    self._trees.append(
+                        tree._replace(filter=delivered, source_prefix=tree.source_prefix[removed:])
+                    )
                 wanted[filter] = max(one.qos, wanted.get(filter, 0))
         self.filters = {
             filter: qos
@@ -40,17 +54,38 @@ class TopicMap:
             )
         }
         """With their QoS. None is redundant, because some brokers send a copy for each filter."""
+        self.translate = cached_by_topic(self._translate)
+        """The topic on the other side; None if it does not cross. Raises `RejectedError` if it has no name there."""
 
     def qos(self, topic: str) -> int | None:
         """The highest QoS at which a topic is subscribed; None if it is not."""
-        return max((qos for filter, qos in self.filters.items() if matches(filter, topic)), default=None)
+        matching = (qos for filter, qos in self.filters.items() if matches(delivered_filter(filter), topic))
+        return max(matching, default=None)
 
-    def translate(self, topic: str) -> str | None:
-        """The topic on the other side; None if it does not cross. Raises `RejectedError` if it has no name there."""
+    def _translate(self, topic: str) -> str | None:
         for tree in self._trees:
             if matches(tree.filter, topic):
                 return topic if tree.source_prefix == tree.target_prefix else _moved(topic, tree)
         return None
+
+
+def delivered_filter(filter: str) -> str:
+    """Messages arrive without the prefix of a shared or exclusive subscription."""
+    share = parse_share(filter)
+    return share.filter if share else parse_exclusive(filter) or filter
+
+
+def _tree(entry: BridgedTopics, *, is_outbound: bool) -> _Tree:
+    filter = entry.filter.filter
+    if entry.remote_topic:  # the whole topic is the prefix
+        local, remote = (filter, f"{filter}/"), (entry.remote_topic, f"{entry.remote_topic}/")
+    else:
+        local = entry.local_prefix + filter, entry.local_prefix
+        remote = entry.remote_prefix + filter, entry.remote_prefix
+    (source_filter, source_prefix), (target_filter, target_prefix) = (
+        (local, remote) if is_outbound else (remote, local)
+    )
+    return _Tree(source_filter, source_prefix, target_prefix, target_filter)
 
 
 def _moved(topic: str, tree: _Tree) -> str:

@@ -1,13 +1,14 @@
-"""Sends messages to an HTTP endpoint. A topic always uses the same queue, and a queue makes one request at a time."""
+"""Sends messages to an HTTP endpoint. Each topic has one request at a time, which keeps its order."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from contextlib import aclosing
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, field
 from email.utils import mktime_tz, parsedate_tz
-from http import HTTPStatus
+from functools import partial
 from typing import NoReturn
 
 import httpx
@@ -20,9 +21,15 @@ from edge.integrations.documents import document_of
 from edge.integrations.endpoint import tls_context
 from edge.integrations.errors import IntegrationError, RejectedError
 from edge.integrations.integration import Integration
+from edge.integrations.policy import RefusalPolicy
 from edge.integrations.receiver import Message
-from edge.integrations.requests import Request, Requests
+from edge.integrations.refusals import Refusal, Scope, scope_of_status
+from edge.integrations.requests import Requests
+from edge.integrations.retry_queue import Queued, RetryQueue
+from edge.integrations.sender import EXPIRED
+from edge.integrations.topic_map import cached_by_topic
 from edge.mqtt.packets import Subscription
+from edge.pacing import Pace
 from sluicemq.formats.topics import matches
 from sluicemq.kafka.timeouts import Backoff
 from telemetry.integrations import RUNNING, IntegrationStats
@@ -33,18 +40,29 @@ BATCH_WAIT_SECONDS = 0.01
 MAX_RETRY_AFTER_SECONDS = 3_600.0
 _CONCURRENCY = 8
 _MAX_RESPONSE_BYTES = 1 << 16  # a response is read only to keep its connection
-_RETRIED = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
-_OF_CONTENT = (
-    HTTPStatus.BAD_REQUEST,
-    HTTPStatus.CONFLICT,
-    HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
-    HTTPStatus.UNPROCESSABLE_ENTITY,
-)
-"""A batch with such an answer is halved until the messages at fault are alone."""
 
 # They log URLs and headers, which may be secret.
 logging.getLogger("httpx").setLevel(logging.WARNING)
 logging.getLogger("httpcore").setLevel(logging.WARNING)
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class _Posting(Queued):
+    message: Message
+
+
+@dataclass
+class _Lane:
+    """Some topics, and their one request at a time."""
+
+    queue: RetryQueue[_Posting]
+    batch_size: int
+    """It is halved after a refusal until the message at fault is alone, and doubles after a success."""
+    added: asyncio.Event = field(default_factory=asyncio.Event)
+
+
+class _NoAnswerError(IntegrationError):
+    """The request was sent, so its content may be the cause."""
 
 
 class WebhookIntegration(Integration):
@@ -52,15 +70,18 @@ class WebhookIntegration(Integration):
 
     def __init__(self, name: str, settings: Webhook, broker: Broker) -> None:
         self._settings, self._requests, self._tls = settings, Requests(settings), tls_context(settings)
-        self._filters = [pattern.filter for pattern in settings.filters]
+        filters = [pattern.filter for pattern in settings.filters]
+        self._is_wanted = cached_by_topic(lambda topic: any(matches(filter, topic) for filter in filters))
         subscriptions = [
             Subscription(filter, 1, no_local=True, retain_as_published=True, retain_handling=2)
-            for filter in self._filters
+            for filter in filters
         ]
         stats = IntegrationStats(name, "webhook", self._requests.origin)
-        super().__init__(stats, broker, subscriptions, settings.dead_letter_topic)
+        super().__init__(
+            stats, broker, subscriptions, settings.dead_letter_topic, RefusalPolicy(stats, "endpoint")
+        )
         self._not_before = 0.0
-        self._retrying = 0
+        self._pace = Pace(settings.max_rate or 0, 0.0)
         self._clear()
 
     @override
@@ -72,85 +93,110 @@ class WebhookIntegration(Integration):
     @override
     def _clear(self) -> None:
         count = self._settings.concurrency or (1 if self._settings.batch_size > 1 else _CONCURRENCY)
-        self._queues = [asyncio.Queue[Message]() for _ in range(count)]
+        self._lanes = [_Lane(RetryQueue(self._policy), self._settings.batch_size) for _ in range(count)]
 
     @override
     def _accept(self, message: Message) -> None:
         topic = message.packet.topic
-        for filter in self._filters:
-            if matches(filter, topic):
-                self._queues[hash(topic) % len(self._queues)].put_nowait(message)
-                return
-        self.session.drop(message)  # its filter was removed from the file
+        if self._is_wanted(topic):
+            lane = self._lanes[hash(topic) % len(self._lanes)]
+            lane.queue.add(_Posting(topic, partial(self.session.settle, message), message=message))
+            lane.added.set()
+        else:
+            self.session.drop(message)  # its filter was removed from the file
 
     @override
     async def _forward(self) -> None:
         self.stats.role = RUNNING
-        await retries.until_first(*map(self._drain, self._queues))
+        await retries.until_first(*map(self._drain, self._lanes))
 
-    async def _drain(self, queue: asyncio.Queue[Message]) -> NoReturn:
+    async def _drain(self, lane: _Lane) -> NoReturn:
+        backoff, loop = (
+            Backoff(retries.FIRST_PAUSE_SECONDS, retries.LONGEST_PAUSE_SECONDS),
+            asyncio.get_running_loop(),
+        )
         async with self._client() as client:
             while True:
-                if batch := await self._next_batch(queue):
-                    await self._deliver(client, batch)
+                if not (batch := await self._next_batch(lane)):
+                    continue
+                refusal = await self._post(client, batch)
+                self._settle(lane, batch, refusal, loop.time())
+                if refusal is not None and refusal.scope is Scope.TARGET:
+                    await asyncio.sleep(backoff.pause())
+                else:
+                    backoff.reset()
 
-    async def _next_batch(self, queue: asyncio.Queue[Message]) -> list[Message]:
-        message, limit = await queue.get(), self._settings.batch_size
-        if 1 + queue.qsize() < limit:
+    async def _next_batch(self, lane: _Lane) -> list[_Posting]:
+        queue, loop = lane.queue, asyncio.get_running_loop()
+        while (one := queue.peek(loop.time(), is_idle=True)) is None:
+            lane.added.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(queue.retry_at(loop.time())):
+                    await lane.added.wait()
+        if len(queue) < lane.batch_size and self._policy.last_refusal(one.topic) is None:
             await asyncio.sleep(BATCH_WAIT_SECONDS)
-        batch, size, now = list[Message](), 0, time.monotonic()
-        while True:
-            if message.expires_at is not None and message.expires_at <= now:
-                self.session.drop(message)
-            else:
-                batch.append(message)
-                size += message.size
-            if queue.empty() or len(batch) == limit or size >= MAX_BATCH_BYTES:
-                return batch
-            message = queue.get_nowait()
+        batch, size, now = list[_Posting](), 0, loop.time()
+        while len(batch) < lane.batch_size and size < MAX_BATCH_BYTES:
+            one = queue.peek(now, is_idle=not batch)
+            goes_alone = one is not None and self._policy.last_refusal(one.topic) is not None
+            if one is None or (goes_alone and batch):
+                break
+            queue.take(now)
+            if one.message.expires_at is not None and one.message.expires_at <= time.monotonic():
+                queue.refused(one, Refusal(Scope.MESSAGE, EXPIRED), now)
+                continue
+            batch.append(one)
+            size += one.message.size
+            if goes_alone:
+                break
+        return batch
 
-    async def _deliver(self, client: httpx.AsyncClient, batch: list[Message]) -> None:
-        try:
-            response = await self._answer(client, self._requests.build([document_of(one) for one in batch]))
-        except RejectedError as error:
-            rejection: str | None = str(error)
+    def _settle(self, lane: _Lane, batch: list[_Posting], refusal: Refusal | None, now: float) -> None:
+        if refusal is None:
+            lane.batch_size = min(2 * lane.batch_size, self._settings.batch_size)
+            for one in batch:
+                lane.queue.accepted(one, now)
+        elif refusal.scope is Scope.TARGET:
+            lane.batch_size = len(batch)  # the same request again, with the same id
+            lane.queue.put_back(batch, refusal, now)
+        elif len(batch) > 1:
+            lane.batch_size = len(batch) // 2
+            lane.queue.put_back(batch, None if refusal.scope is Scope.MESSAGE else refusal, now)
         else:
-            if response.status_code in _OF_CONTENT and (half := len(batch) // 2):
-                await self._deliver(client, batch[:half])
-                await self._deliver(client, batch[half:])
-                return
-            rejection = None if response.is_success else self._describe(response)
-        for message in batch:
-            self.session.settle(message, rejection)
+            lane.queue.refused(batch[0], refusal, now)
 
-    async def _answer(self, client: httpx.AsyncClient, request: Request) -> httpx.Response:
-        """Repeat a request until its answer is final."""
-        backoff, has_failed = Backoff(retries.FIRST_PAUSE_SECONDS, retries.LONGEST_PAUSE_SECONDS), False
+    async def _post(self, client: httpx.AsyncClient, batch: list[_Posting]) -> Refusal | None:
+        loop = asyncio.get_running_loop()
         try:
-            while True:
-                try:
-                    return await self._attempt_request(client, request)
-                except IntegrationError as error:
-                    self.stats.failed("endpoint", str(error))
-                self._retrying, has_failed = self._retrying + (not has_failed), True
-                await asyncio.sleep(backoff.pause())
-        finally:
-            self._retrying -= has_failed
-            if not self._retrying:
-                self.stats.recovered("endpoint")
+            request = self._requests.build([document_of(one.message) for one in batch])
+            await self._wait_for_turn(len(batch))
+            headers = self._requests.signed_headers(request, time.time())
+            response = await self._exchange(
+                client,
+                httpx.Request(self._settings.method, request.url, headers=headers, content=request.body),
+            )
+        except RejectedError as error:
+            return Refusal(Scope.MESSAGE, str(error))
+        except _NoAnswerError as error:
+            return Refusal(Scope.UNCLEAR, str(error))
+        except IntegrationError as error:
+            return Refusal(Scope.TARGET, str(error))
+        if response.is_success:
+            return None
+        scope = scope_of_status(response.status_code)
+        seconds = retry_after(response.headers.get("retry-after", ""), time.time())
+        if seconds and scope is not Scope.MESSAGE:
+            self._not_before, scope = max(self._not_before, loop.time() + seconds), Scope.TARGET
+        return Refusal(scope, self._describe(response))
 
-    async def _attempt_request(self, client: httpx.AsyncClient, request: Request) -> httpx.Response:
-        while (seconds := self._not_before - time.monotonic()) > 0:  # noqa: ASYNC110 - another queue may extend it
+    async def _wait_for_turn(self, messages: int) -> None:
+        loop = asyncio.get_running_loop()
+        while True:  # another lane may extend the wait
+            if not (
+                seconds := max(0.0, self._not_before - loop.time()) or self._pace.wait(loop.time(), messages)
+            ):
+                return
             await asyncio.sleep(seconds)
-        headers = self._requests.signed_headers(request, time.time())
-        response = await self._exchange(
-            client, httpx.Request(self._settings.method, request.url, headers=headers, content=request.body)
-        )
-        if response.status_code in _RETRIED or response.is_server_error:
-            seconds = retry_after(response.headers.get("retry-after", ""), time.time())
-            self._not_before = max(self._not_before, time.monotonic() + seconds)
-            raise IntegrationError(self._describe(response))
-        return response
 
     async def _exchange(self, client: httpx.AsyncClient, request: httpx.Request) -> httpx.Response:
         origin, seconds = self._requests.origin, self._settings.timeout_seconds
@@ -164,11 +210,11 @@ class WebhookIntegration(Integration):
                         break
                 return response
         except TimeoutError:
-            raise IntegrationError(f"{origin} did not answer within {seconds:g} s") from None
+            raise _NoAnswerError(f"{origin} did not answer within {seconds:g} s") from None
         except (httpx.ConnectError, OSError) as error:
             raise IntegrationError(f"cannot connect to {origin}: {error}") from None
         except httpx.HTTPError as error:  # its text can quote headers
-            raise IntegrationError(f"the request to {origin} failed with {type(error).__name__}") from None
+            raise _NoAnswerError(f"the request to {origin} failed with {type(error).__name__}") from None
 
     def _describe(self, response: httpx.Response) -> str:
         code = response.status_code

@@ -9,6 +9,7 @@ from tests.live.conftest import connect  # noqa: F401 - a fixture
 @pytest.fixture
 async def local(tmp_path, monkeypatch):
     monkeypatch.setattr("edge.integrations.retries.LONGEST_PAUSE_SECONDS", 0.25)
+    monkeypatch.setattr("edge.integrations.policy.PATIENCE_SECONDS", 1.0)
     async with OtherBroker("mosquitto", tmp_path, "allow_anonymous true\nmax_packet_size 1100000") as broker:
         yield broker.address
 

@@ -11,7 +11,7 @@ from admin.stack.ports import free_ports
 from bench.certificates import write_certificates
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from tests.edge.integrations.systems import Link, OtherBroker, integrating, url
+from tests.edge.integrations.systems import HttpEndpoint, Link, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
 pytestmark = pytest.mark.integration
@@ -149,22 +149,129 @@ async def test_what_either_side_rejects_becomes_a_dead_letter(tmp_path, local, o
         await eventually(lambda: (stats.dead_letters, stats.forwarded) == (2, 1), "the counts")
 
 
-async def test_a_message_that_closes_the_connection_waits_until_told_otherwise(
-    tmp_path, local, ours, connect
-):
+@pytest.mark.parametrize("settings", ["", "max_disconnects = 2"])
+async def test_a_message_that_closes_the_connection_is_diverted(tmp_path, local, ours, connect, settings):
     async with OtherBroker("nats-server", tmp_path) as remote:
         theirs = await connect(remote.address, ProtocolVersion.V3_1_1)
         await theirs.subscribe("a/+", qos=1)
-        async with integrating(tmp_path, local, bridge(remote, V3, 'filter = "a/+"')) as stats:
+        async with integrating(
+            tmp_path, local, bridge(remote, f"{V3}\n{settings}", 'filter = "a/+"')
+        ) as stats:
             for level in "first", "no spaces", "last":
                 await ours.publish(f"a/{level}", level)
-            await eventually(lambda: "'a/no spaces'" in (stats.last_error or ""), "the error names the topic")
-            assert (stats.state, stats.dead_letters) == ("retrying", 0)
-        async with integrating(
-            tmp_path, local, bridge(remote, f"{V3}\nmax_disconnects = 2", 'filter = "a/+"')
-        ):
             assert set(await theirs.payloads_until("last")) == {"first"}
             assert json.loads((await ours.payloads())[0])["payload"] == "no spaces"
+            assert [one.name for one in stats.record("w", 1).refused] == ["topic 'a/no spaces'"]
+
+
+async def test_a_topic_that_access_rules_deny_stops_no_other(tmp_path, local, ours, connect):
+    (tmp_path / "acl").write_text("topic read #\ntopic write there/good\n")
+    async with (
+        OtherBroker("mosquitto", tmp_path, f"allow_anonymous true\nacl_file {tmp_path}/acl") as remote,
+        integrating(tmp_path, local, bridge(remote)) as stats,
+    ):
+        await (theirs := await connect(remote.address)).subscribe("there/#", qos=1)
+        numbers = [str(number) for number in range(1_200)]
+        for number in numbers:
+            await asyncio.gather(ours.publish("here/denied", number), ours.publish("here/good", number))
+        assert await theirs.payloads(len(numbers)) == numbers
+        assert [json.loads(one)["payload"] for one in await ours.payloads(len(numbers))] == numbers
+        await eventually(lambda: stats.state == "running", "the recovery")
+
+
+@pytest.mark.parametrize("settings", ["", V3])
+async def test_a_shared_subscription_and_single_topics_are_renamed(
+    tmp_path, local, remote, ours, connect, settings
+):
+    topics = """filter = "#", direction = "in", remote_prefix = "$share/g/there/", local_prefix = "here/" },
+        { filter = "a/temp", remote_topic = "b/t1", direction = "both" """
+    theirs = await connect(remote.address)
+    await theirs.subscribe("b/#")
+    await ours.subscribe("here/#", "a/#", no_local=True)
+    async with integrating(tmp_path, local, bridge(remote, settings, topics)):
+        for topic in "a/temp/below", "a/temp":
+            await ours.publish(topic)
+        assert [one.topic for one in await theirs.take()] == ["b/t1"]
+        for topic in "there/x", "b/t1":
+            await theirs.publish(topic)
+        assert [one.topic for one in await ours.take(2)] == ["here/x", "a/temp"]
+
+
+@pytest.mark.parametrize("settings", ["", V3])
+@pytest.mark.parametrize("topics", [BOTH, BOTH.replace("both", "out")])
+async def test_retained_values_return_to_a_remote_that_restarts_empty(
+    tmp_path, local, ours, connect, settings, topics
+):
+    values = {f"there/{number}": b"old" for number in range(20)}
+    for topic, value in values.items():
+        await ours.publish(topic.replace("there", "here"), value, retain=True)
+    async with (
+        OtherBroker("mosquitto", tmp_path, "allow_anonymous true\npersistence false") as remote,
+        integrating(tmp_path, local, bridge(remote, settings, topics)) as stats,
+    ):
+        await eventually(lambda: stats.forwarded == 20, "the first values")
+        await remote.stop()
+        await ours.publish("here/7", "new", retain=True)
+        await remote.start()
+        await eventually(lambda: stats.forwarded >= 41, "the values again")
+        await (theirs := await connect(remote.address)).subscribe("there/#")
+        assert {one.topic: one.payload for one in await theirs.take(20)} == values | {"there/7": b"new"}
+
+
+async def test_retain_can_be_cleared_for_a_remote_that_disconnects_on_it(tmp_path, local, ours, connect):
+    async with (
+        OtherBroker("mosquitto", tmp_path, "allow_anonymous true\nretain_available false") as remote,
+        integrating(tmp_path, local, bridge(remote, f'{V3}\nretain = false\nstate_topic = "state"')) as stats,
+    ):
+        await (theirs := await connect(remote.address)).subscribe("there/#")
+        await ours.publish("here/a", "value", retain=True)
+        assert (await theirs.payloads(), stats.last_error) == (["value"], None)
+
+
+@pytest.mark.parametrize("settings", ["", V3])
+async def test_both_brokers_have_the_state_of_the_link(tmp_path, local, remote, ours, connect, settings):
+    await (theirs := await connect(remote.address)).subscribe("there")
+    await ours.subscribe("here")
+    settings += '\nstate_topic = "there"\nlocal_state_topic = "here"'
+    async with Link(remote.address) as link:
+        async with integrating(tmp_path, local, bridge(link, settings, 'filter = "a"')):
+            assert (await theirs.payloads(), await ours.payloads(2)) == (["1"], ["0", "1"])
+            link.mend()  # without a DISCONNECT
+            assert (await theirs.payloads(2), await ours.payloads(2)) == (["0", "1"], ["0", "1"])
+        assert (await theirs.payloads(), await ours.payloads()) == (["0"], ["0"])
+    await (late := await connect(remote.address)).subscribe("there")
+    assert await late.payloads() == ["0"]
+
+
+@pytest.mark.parametrize("scheme", ["ws", "wss"])
+async def test_websocket(tmp_path, local, ours, connect, scheme):
+    files, [port] = write_certificates(tmp_path), free_ports(1)
+    listener = f"allow_anonymous true\nlistener {port} 127.0.0.1\nprotocol websockets\nsocket_domain ipv4\n"
+    text = f'[bridge.b]\nurl = "{scheme}://127.0.0.1:{port}/mqtt?key=hidden"\ntopics = [{{ {BOTH} }}]\n'
+    if scheme == "wss":
+        listener += f"cafile {files.authority}\ncertfile {files.broker}\nkeyfile {files.broker}"
+        text += 'ca_file = "authority.pem"'
+    async with (
+        OtherBroker("mosquitto", tmp_path, listener) as remote,
+        integrating(tmp_path, local, text) as stats,
+    ):
+        await eventually(lambda: stats.role == "running", "the connection")
+        theirs, payloads = await connect(remote.address), ["small", "x" * 300_000, "last"]
+        for publisher, source, subscriber, target in (
+            (ours, "here/1", theirs, "there/1"),
+            (theirs, "there/2", ours, "here/2"),
+        ):
+            await subscriber.subscribe(target)
+            await asyncio.gather(*(publisher.publish(source, payload) for payload in payloads))
+            assert await subscriber.payloads(3) == payloads
+    assert "hidden" not in repr(stats.record("w", 1))
+
+
+async def test_a_server_without_websocket_is_explained(tmp_path, local):
+    with HttpEndpoint() as endpoint:
+        text = f'[bridge.b]\nurl = "{endpoint.url.replace("http", "ws")}"\ntopics = [{{ filter = "a" }}]'
+        async with integrating(tmp_path, local, text) as stats:
+            assert "has no MQTT over WebSocket" in stats.last_error
 
 
 async def test_a_silent_link_is_noticed_and_large_messages_wait_with_the_broker(

@@ -23,6 +23,12 @@ WEBHOOK = '[webhook.w]\nfilters = ["a/+site"]\nurl = "http://localhost/hidden"\n
         (BRIDGE.replace("a/#", "a/#/b"), "topics[0].filter: filter 'a/#/b'"),
         (BRIDGE.replace(" }", ', local_prefix = "x" }'), "end a prefix with /"),
         (BRIDGE.replace(" }", ", qos = 2 }"), "qos: it should be 0 or 1"),
+        (BRIDGE.replace(" }", ', remote_prefix = "$share/g/" }'), 'set direction = "in"'),
+        (BRIDGE.replace(" }", ', remote_prefix = "$share/", direction = "in" }'), "$share/GROUP/"),
+        (BRIDGE.replace(" }", ', remote_topic = "b" }'), "renames one topic"),
+        (BRIDGE.replace("mqtts://localhost", "ws://localhost/hidden path"), "ws://HOST"),
+        (BRIDGE.replace("mqtts", "mqtt") + 'alpn = "mqtt"', "alpn need a url"),
+        (BRIDGE + "max_rate = 0", "greater than 0"),
         (BRIDGE.replace(".b", '."a/b"'), "the name 'a/b' is invalid"),
         (BRIDGE + 'password = "hidden"', "password: keep the secret out of this file"),
         (

@@ -1,6 +1,7 @@
 """A webhook against a real HTTP server."""
 
 import asyncio
+import base64
 import json
 import logging
 import ssl
@@ -20,8 +21,9 @@ def webhook(endpoint, settings=""):
     return f'[webhook.w]\nfilters = "a/#"\nurl = "{endpoint.url}/hook"\n{settings}'
 
 
-async def test_passing_failures_are_retried_with_the_same_id(tmp_path, local, ours):
-    answers = [(429, {"retry-after": "1"}), 408, 500, 502, 503, None, "hang"]
+async def test_passing_failures_are_retried_with_the_same_id(tmp_path, local, ours, monkeypatch):
+    monkeypatch.setattr("edge.integrations.policy.PATIENCE_SECONDS", 600)
+    answers = [(429, {"retry-after": "1"}), 408, 500, 401, 404, None, "hang"]
     times, is_over = [], threading.Event()
 
     def answer(_request):
@@ -42,9 +44,9 @@ async def test_passing_failures_are_retried_with_the_same_id(tmp_path, local, ou
     assert times[1] - times[0] >= 1
 
 
-async def test_other_answers_give_dead_letters(tmp_path, local, ours):
-    statuses = "301", "400", "401", "404"
-    with HttpEndpoint(lambda request: (int(request.body), {"location": "/other"})) as endpoint:
+async def test_an_answer_about_the_content_gives_a_dead_letter_at_once(tmp_path, local, ours):
+    statuses = "400", "409", "413", "422"
+    with HttpEndpoint(lambda request: int(request.body)) as endpoint:
         async with integrating(tmp_path, local, webhook(endpoint, 'format = "raw"')) as stats:
             for status in ("204", *statuses):
                 await ours.publish("a", status)
@@ -52,6 +54,26 @@ async def test_other_answers_give_dead_letters(tmp_path, local, ours):
                 assert letter["payload"] == status
                 assert f"answered {status}" in letter["error"]
             assert (stats.forwarded, len(endpoint.requests)) == (1, 5)
+
+
+@pytest.mark.parametrize("secret", ["whsec_" + base64.b64encode(bytes(range(32))).decode(), "change-me"])
+@pytest.mark.parametrize("settings", ["", "batch_size = 10", 'format = "raw"'])
+async def test_the_standard_webhooks_library_verifies_a_request(
+    tmp_path, local, ours, monkeypatch, secret, settings
+):
+    library = pytest.importorskip("standardwebhooks")
+    monkeypatch.setenv("SECRET", secret)
+    with HttpEndpoint() as endpoint:
+        async with integrating(
+            tmp_path, local, webhook(endpoint, f'signing_secret = {{ env = "SECRET" }}\n{settings}')
+        ):
+            await ours.publish("a", '"smøke"')
+            await eventually(lambda: endpoint.requests, "the request")
+    [request] = endpoint.requests
+    verifier = library.Webhook(secret if secret.startswith("whsec_") else secret.encode())
+    assert verifier.verify(request.body, dict(request.headers)) == json.loads(request.body)
+    with pytest.raises(library.WebhookVerificationError):
+        verifier.verify(request.body + b" ", dict(request.headers))
 
 
 async def test_only_the_bad_messages_of_a_batch_are_diverted(tmp_path, local, ours):
@@ -65,10 +87,11 @@ async def test_only_the_bad_messages_of_a_batch_are_diverted(tmp_path, local, ou
     assert 1 < max(len(json.loads(one.body)) for one in endpoint.requests) <= 100
 
 
-async def test_a_message_waits_while_its_dead_letter_is_denied(tmp_path, connect):
+async def test_a_message_waits_while_its_dead_letter_is_denied(tmp_path, connect, monkeypatch):
+    monkeypatch.setattr("edge.integrations.policy.PATIENCE_SECONDS", 1.0)
     (tmp_path / "acl").write_text("topic a/#\n")
     async with OtherBroker("mosquitto", tmp_path, f"allow_anonymous true\nacl_file {tmp_path}/acl") as local:
-        with HttpEndpoint(lambda _request: 404) as endpoint:
+        with HttpEndpoint(lambda _request: 400) as endpoint:
             async with integrating(tmp_path, local.address, webhook(endpoint)) as stats:
                 await (await connect(local.address)).publish("a", "kept")
                 await eventually(
@@ -85,7 +108,7 @@ async def test_secrets_reach_only_the_endpoint(tmp_path, local, ours, monkeypatc
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=files.authority)
     tls.verify_mode = ssl.CERT_REQUIRED
     tls.load_cert_chain(files.broker)
-    answers = [404, 500, None]
+    answers = [400, 500, None]
     text = """[webhook.w]
         filters = "a"
         url = { env = "HOOK" }

@@ -1,13 +1,15 @@
 """What a gateway does for an integration."""
 
+import asyncio
 import json
 
 import pytest
 
-from contracts.integration_session import POSITION_PROPERTY
+from admin.errors import AdminError
+from contracts.integration_session import POSITION_PROPERTY, client_id, dead_letters_client_id
 from contracts.wall_clock import epoch_ms
 from edge.mqtt.properties import Properties
-from tests.edge.integrations.systems import HttpEndpoint, integrating
+from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
 pytestmark = pytest.mark.integration
@@ -23,14 +25,14 @@ async def test_a_restart_repeats_a_message_with_its_id(stack, connect, topic, un
             await peer.publish(topic, "first", 2, properties=forged)
             await eventually(lambda: endpoint.requests, "the first attempt")
         await peer.publish(topic, "second")
-        endpoint.answer = lambda request: 404 if b"second" in request.body else 200
+        endpoint.answer = lambda request: 400 if b"second" in request.body else 200
         async with integrating(tmp_path, stack.mqtt[-1], text):
             [letter] = map(json.loads, await peer.payloads())
     [first] = endpoint.documents()
     assert first == endpoint.documents(503)[0]
     assert first["user_properties"] == [[POSITION_PROPERTY, "forged"]]
     assert began_at <= first["time"] <= letter["time"] <= epoch_ms()
-    assert letter["id"] == endpoint.documents(404)[0]["id"] != first["id"]
+    assert letter["id"] == endpoint.documents(400)[0]["id"] != first["id"]
 
 
 async def test_large_messages_wait_in_the_session(stack, connect, topic, unique, tmp_path):
@@ -43,3 +45,58 @@ async def test_large_messages_wait_in_the_session(stack, connect, topic, unique,
             endpoint.answer = lambda _request: 200
             await eventually(lambda: stats.forwarded >= 50, "all messages", 120)
     assert [one.body[0] for one in endpoint.requests if one.status == 200] == list(range(50))
+
+
+@pytest.mark.parametrize("clean_start", [True, False])
+async def test_another_client_cannot_take_the_queue(stack, connect, topic, unique, tmp_path, clean_start):
+    name, peer = unique("owned"), await connect(stack.mqtt[0])
+    with HttpEndpoint(lambda _request: 503) as endpoint:
+        text = f'[webhook.{name}]\nfilters = "{topic}"\nurl = "{endpoint.url}"'
+
+        async def check_refusal():
+            for id in client_id(name), dead_letters_client_id(name):
+                with pytest.raises(AdminError, match=r"(?i)0x85|client.identifier.not.valid"):
+                    await connect(stack.mqtt[0], client_id=id, clean_start=clean_start)
+
+        async with integrating(tmp_path, stack.mqtt[1], text):
+            await peer.publish(topic, "kept")
+            await check_refusal()
+        await check_refusal()
+        endpoint.answer = lambda _request: 200
+        async with integrating(tmp_path, stack.mqtt[1], text):
+            await eventually(endpoint.documents, "the message")
+
+
+async def test_another_clusters_bridge_keeps_its_default_id(stack, connect, topic, unique, tmp_path):
+    peer = await connect(stack.mqtt[0])
+    async with OtherBroker("mosquitto", tmp_path) as other:
+        await (theirs := await connect(other.address)).subscribe(topic)
+        text = f"""[bridge.{unique("in")}]
+            url = "{url(stack.mqtt[1])}"
+            topics = [{{ filter = "{topic}", direction = "in" }}]"""
+        async with integrating(tmp_path, other.address, text):
+            pass
+        await peer.publish(topic, "queued")
+        async with integrating(tmp_path, other.address, text):
+            assert await theirs.payloads() == ["queued"]
+
+
+async def test_a_topic_behind_several_windows_of_a_refused_one_flows(
+    stack, connect, topic, unique, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("edge.integrations.policy.PATIENCE_SECONDS", 2.0)
+    name, peer, numbers = (
+        unique("ahead"),
+        await connect(stack.mqtt[0]),
+        [str(number) for number in range(2_500)],
+    )
+    await peer.subscribe(f"$integrations/{name}/dead-letters", qos=1)
+    with HttpEndpoint(lambda request: 500 if b"/refused" in request.body else 200) as endpoint:
+        text = f'[webhook.{name}]\nfilters = "{topic}/+"\nurl = "{endpoint.url}"'
+        async with integrating(tmp_path, stack.mqtt[1], text):
+            await asyncio.gather(*(peer.publish(f"{topic}/refused", number) for number in numbers))
+            for number in numbers[:5]:
+                await peer.publish(f"{topic}/good", number)
+            assert [json.loads(one)["payload"] for one in await peer.payloads(len(numbers), 120)] == numbers
+            await eventually(lambda: len({one["id"] for one in endpoint.documents()}) == 5, "the other topic")
+    assert list(dict.fromkeys(one["payload"] for one in endpoint.documents())) == numbers[:5]
