@@ -18,6 +18,7 @@ from admin.api.routes import (
     blocked,
     clients,
     credentials,
+    dead_letters,
     delayed,
     kafka,
     messages,
@@ -60,6 +61,7 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     for routes in (
         session, users, credentials, blocked, authentication, view, clients, subscriptions, retained,
         messages, overview, kafka, route_test, shared_subscriptions, delayed, stored_messages, traces, audit,
+        dead_letters,
     ):  # fmt: skip
         api.include_router(routes.router)
     app.include_router(api)

@@ -27,6 +27,7 @@ _COMMANDS = {
     "trace": "trace:trace",
     "backup": "backup:backup",
     "restore": "backup:restore",
+    "dead-letters": "dead_letters:app",
     "nodes": "nodes:app",
     "topics": "topics:app",
     "cluster": "cluster:app",

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import re
-import time
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -13,12 +10,12 @@ from rich.text import Text
 
 from admin.cli.cells import plain, point_in_time
 from admin.cli.console import out
+from admin.cli.times import parse_time
 from admin.errors import AdminError, UsageError
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from stores.messages import FoundMessage, MessageRange
 
-_UNITS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 _PREVIEW_CHARS = 80
 """Payload characters shown in the table."""
 
@@ -62,8 +59,8 @@ def messages(
         filter,
         from_offset,
         to_offset,
-        _parse_time(since, "--from"),
-        _parse_time(until, "--to"),
+        parse_time(since, "--from"),
+        parse_time(until, "--to"),
         limit,
         newest,
     )
@@ -94,21 +91,6 @@ def _query(url: str, wanted: MessageRange) -> list[FoundMessage]:
         raise UsageError(f"{error}.") from error
     except StoreError as error:
         raise AdminError(f"{error}.") from error
-
-
-def _parse_time(given: str | None, option: str) -> int | None:
-    """Parse an absolute or relative time into epoch milliseconds."""
-    if given is None:
-        return None
-    if ago := re.fullmatch(r"(\d{1,9})([smhd])", given):
-        return int((time.time() - int(ago[1]) * _UNITS[ago[2]]) * 1_000)
-    try:
-        point = datetime.fromisoformat(given)
-    except ValueError:
-        raise UsageError(
-            f"{option} {given!r} is not a valid time: write 2030-12-31T18:00, or an age such as 90s, 30m, 12h or 7d."
-        ) from None
-    return int(point.replace(tzinfo=point.tzinfo or UTC).timestamp() * 1_000)
 
 
 def _payload(payload: bytes) -> Text:

@@ -208,6 +208,7 @@ def _integration(one: IntegrationSummary) -> Group:
             f" dead letters {number(one.dead_letters)}, dropped {number(one.dropped)}"
         ),
     ]
+    details += [plain(f"refused {check.name}: {check.reason}") for check in one.refused]
     if one.last_error:
         details.append(plain(f"last error {point_in_time(one.last_error_at_ms)}: {one.last_error}"))
     return Group(head, Padding.indent(Group(*details), 2))

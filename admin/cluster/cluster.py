@@ -11,6 +11,7 @@ from functools import partial
 
 from admin.clients.errors import ConflictError, NotFoundError
 from admin.clients.outcomes import recorded
+from admin.cluster.dead_letters import DeadLetters
 from admin.cluster.integrations import current_worker, replaced_workers
 from admin.cluster.kafka import KafkaObserver
 from admin.cluster.maintenance import drain_node, remove_node
@@ -87,6 +88,10 @@ class ObservedCluster:
     def known_states(self) -> StateView:
         """The state records that have been read so far; it does not wait."""
         return self._reader.view
+
+    def dead_letters(self, integration: str) -> DeadLetters:
+        """Those of a bridge or webhook."""
+        return DeadLetters(self._bootstrap, self.names, integration)
 
     def overview(self) -> Overview:
         """Return the overview, from the last known states while Kafka is unavailable.

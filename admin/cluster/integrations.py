@@ -40,6 +40,8 @@ class IntegrationSummary:
     last_error: str | None
     last_error_at_ms: int | None
     failing: tuple[FailingCheck, ...]
+    refused: tuple[FailingCheck, ...] = ()
+    """The latest topics and filters that are refused, while the rest flows."""
 
 
 def integrations_of(view: StateView) -> list[IntegrationSummary]:
@@ -94,4 +96,5 @@ def _summary(workers: Workers) -> IntegrationSummary:
         last_error=state.last_error,
         last_error_at_ms=state.last_error_at_ms,
         failing=state.failing,
+        refused=state.refused,
     )

@@ -23,6 +23,7 @@ from contracts.state_record import (
     GatewayState,
 )
 from sluicemq.kafka.timeouts import SLOW_SECONDS
+from telemetry.integrations import FILTER
 
 _UNANSWERED = 10
 """More unanswered probes than this mean that the router has stalled (`coordinator.publishing.prober`)."""
@@ -220,6 +221,9 @@ def _of_integrations(view: StateView) -> Iterator[Problem]:
                 if (seconds := (one.at_ms - check.since_ms) / 1_000) >= _RETRY_SECONDS:
                     retrying = f"has been retrying on worker {one.worker} for {duration(seconds)}"
                     yield _problem(who, f"{one.worker} {check.name}", f"{retrying}: {check.reason}")
+            for check in one.refused:
+                if check.name.startswith(FILTER):  # unlike a refused topic, it leaves no dead letters
+                    yield _problem(who, check.name, f"gets nothing for the {check.name}: {check.reason}")
 
 
 def _of_settings(view: StateView) -> Iterator[Problem]:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from urllib.parse import quote
+
 from nicegui import ui
 
 from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal
 from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
+from admin.console.pages import dead_letters
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
@@ -46,7 +49,7 @@ async def integrations(view: View) -> None:
             Column("Worker", _workers),
             _count("Backlog", "backlog"),
             _count("Forwarded", "forwarded"),
-            _count("Dead letters", "dead_letters"),
+            Column("Dead letters", _dead_letters, number=True),
             _count("Dropped", "dropped"),
             Column("Last error", _last_error),
         ),
@@ -64,10 +67,16 @@ def _count(title: str, field: str) -> Column:
     return Column(title, lambda row: "" if row[field] is None else f"{row[field]:,}", number=True)
 
 
+def _dead_letters(row: Row) -> Cell:
+    place = f"{dead_letters.PATH}?integration={quote(row['name'], safe='')}"
+    return Cell(f"{row['dead_letters']:,}", href=place if row["kind"] in ("bridge", "webhook") else None)
+
+
 def _state(row: Row) -> Cell:
     if ended := _ENDED.get(row["state"]):
         return Cell(ended, tone="bad", note=f"for {duration(row['seen_ms_ago'] / 1000)}")
-    return Cell(row["state"].capitalize(), tone=_TONES.get(row["state"], "warn"))
+    refused = f"refused: {listed([one['name'] for one in row['refused']])}" if row["refused"] else None
+    return Cell(row["state"].capitalize(), tone=_TONES.get(row["state"], "warn"), note=refused)
 
 
 def _workers(row: Row) -> Cell:

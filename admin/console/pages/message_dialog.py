@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from typing import Any
 
 from nicegui import ui
@@ -17,12 +18,12 @@ _MAX_PAYLOAD_CHARS = 20_000
 """Longer payloads are truncated for display."""
 
 
-def show_message(title: str, message: dict[str, Any]) -> None:
-    """Open a retained or stored message from the API."""
+def show_message(title: str, message: dict[str, Any], about: Sequence[tuple[str, str]] = ()) -> None:
+    """Open a message from the API; `about` has further facts."""
 
     def fill() -> None:
         _payload(message["payload"])
-        facts(_properties(message))
+        facts([*about, *_properties(message)])
 
     show_dialog(title, fill)
 
@@ -47,7 +48,7 @@ def _properties(message: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("QoS", str(message["qos"])),
         ("Size", size(message["size"])),
         ("Published", timestamp(message["published_at_ms"])),
-        ("Publisher", client_cell(message["client_id"]) if message["client_id"] else ""),
+        ("Publisher", client_cell(message["client_id"]) if message.get("client_id") else ""),
         ("Expires", timestamp(message.get("expires_at_ms"))),
         ("Content type", properties["content_type"] or ""),
         ("Response topic", Cell(properties["response_topic"] or "", mono=True)),

@@ -111,6 +111,9 @@ EXAMPLES = [
     Example("DELETE /routers/{name}", "Removed the router west", None, {"name": "west"}),
     Example("DELETE /sinks/{name}", "Removed the sink", None, {"name": SINK.name}),
     Example("DELETE /integrations/{name}", "Removed the integration alarms", None, {"name": "alarms"}),
+    Example(
+        "POST /integrations/{name}/dead-letters/resend", "Resent 60 dead letters of w", {}, {"name": "w"}
+    ),
     Example("POST /shared-subscriptions", "shared subscription a/+", {"filter": "a/+", "partitions": 1}),
     Example("DELETE /shared-subscriptions", "Deleted the Kafka topic", None, {"filter": "a/+"}),
     Example("POST /shared-subscriptions/reconcile", "shared subscription jobs"),

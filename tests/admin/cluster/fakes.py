@@ -9,12 +9,14 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from admin.cluster.cluster import ClusterSettings, ObservedCluster
+from admin.cluster.dead_letters import DeadLetter, DeadLetters
 from admin.cluster.kafka import Group, KafkaObserver, Place
 from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration
 from contracts import state_record
+from contracts.dead_letter import Document
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.state_record import (
     GatewayState,
@@ -165,6 +167,25 @@ class FakeAdministration:
         return self._there.pop(name, None) is not None
 
 
+class FakeDeadLetters(DeadLetters):
+    """Sixty of them; `resent` has the ids that were appended to the queue."""
+
+    def __init__(self, name, resent):
+        self._name, self._kafka, self._resent = name, "fake:1", resent
+
+    def offsets(self):
+        return range(60)
+
+    def _read(self, start, stop, _end):
+        for at in range(start, stop):
+            yield DeadLetter(
+                at, 1, Document(f"id{at}", 1, f"a/<i>{at}", 1, False, f"<b>{at}", error="answered <u>400")
+            )
+
+    def _append(self, _writer, batch):
+        self._resent += [one.id for one in batch]
+
+
 class FakeParts:
     """The observed cluster and its fakes."""
 
@@ -176,6 +197,8 @@ class FakeParts:
         self.cluster = ObservedCluster(
             ClusterSettings("fake:1", sinks=sinks or SinkUrls()), self.states, self.kafka
         )
+        self.resent = []
+        self.cluster.dead_letters = lambda name: FakeDeadLetters(name, self.resent)
 
     def other(self, node: str, **changes: Any) -> GatewayState:
         """Another gateway."""

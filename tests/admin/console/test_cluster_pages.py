@@ -192,6 +192,22 @@ def test_integrations_are_listed_and_a_stopped_one_is_forgotten(visit):
     expect(visitor.row("retired")).to_be_hidden()
 
 
+def test_dead_letters_are_paged_read_as_text_and_resent(visit):
+    visitor = visit(UserRole.OPERATOR, "/integrations")
+    visitor.row("alarms").get_by_role("link").click()
+    expect(visitor.row("a/<i>59")).to_contain_text("answered <u>400")
+    visitor.wait_ready()
+    visitor.button("Older").click()
+    visitor.button("Read: 9").click()
+    expect(visitor.dialog()).to_contain_text("<b>9")
+    visitor.dialog().get_by_role("button", name="Close").click()
+    for button, result in ("Resend: 8", "Queued 1 message."), ("Resend all", "Queued 60 messages."):
+        expect(visitor.dialog()).to_be_hidden()
+        visitor.button(button).click()
+        visitor.dialog().get_by_role("button", name="Resend").click()
+        expect(visitor.page.get_by_text(result)).to_be_visible()
+
+
 def test_system_topics_are_hidden_until_asked_for(visit: Visit) -> None:
     visitor = visit(UserRole.VIEWER, "/retained")
     expect(visitor.row("lamps/0/state")).to_be_visible()

@@ -1,0 +1,217 @@
+"""Reads the dead letters of a bridge or webhook, and puts them back into its queue.
+
+They are in the Kafka topic of a session that the worker subscribes to them. A letter is known by its offset there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import Any
+
+from admin.clients.errors import NotFoundError, NotReadyError, RejectedError
+from admin.formatting import counted
+from contracts import integration_session
+from contracts.dead_letter import DEAD_LETTER_PROPERTY, RESENT_SOURCE, Document, decode_letter, resent_headers
+from contracts.kafka_topics import KafkaTopics
+from contracts.persisted_log import Repeats
+from contracts.routed_record import decode_route
+from identity.changes import MOST_ITEMS, record_change
+from kafkaio import Kafka, KafkaError, KafkaException, Message
+from kafkaio.batches import offset_of
+from kafkaio.offsets import Offsets
+from kafkaio.producing import BatchWriter
+from kafkaio.ranges import RangeReader
+from kafkaio.records import record_headers
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaIOError
+
+_LABEL = h.USER_PROPERTY + DEAD_LETTER_PROPERTY
+_PARTS_WITHIN = 1_000  # offsets from a letter's first part to its last
+_STEP = 2_000  # offsets that are read at a time, going back
+_BATCH = 100  # letters that are in memory during a resend; each may have a megabyte
+_KEY = b"%d" % RESENT_SOURCE
+
+
+@dataclass(frozen=True)
+class DeadLetter:
+    """A message, and why it was diverted."""
+
+    offset: int | None
+    """None for one that was found among all messages."""
+    at_ms: int
+    document: Document
+
+    def without_content(self) -> DeadLetter:
+        """Small enough to keep many."""
+        one = self.document
+        bare = Document(
+            one.id, one.time, one.topic, one.qos, one.retain, error=one.error, direction=one.direction
+        )
+        return replace(self, document=bare)
+
+    def summary(self) -> dict[str, Any]:
+        """The fields that lists show."""
+        fields = {
+            name: getattr(self.document, name) for name in ("id", "topic", "qos", "retain", "direction")
+        }
+        return {
+            "offset": self.offset,
+            "diverted_at_ms": self.at_ms,
+            **fields,
+            "error": self.document.error or "",
+        }
+
+
+class DeadLetters:
+    """Those of one integration. The methods block, and raise `ClusterError`."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, name: str) -> None:
+        self._kafka, self._topics, self._name = kafka, topics, name
+        self._client_id = integration_session.client_id(name)
+        self._topic = topics.application(integration_session.dead_letters_client_id(name))
+        self._offsets, self._ranges = Offsets(kafka), RangeReader(kafka)
+
+    def offsets(self) -> range:
+        """Where they are. Not every offset has one."""
+        with self._kafka_errors():
+            if self._topic not in self._offsets.topics():
+                raise NotFoundError(
+                    f"no dead letters are kept for {self._name!r}: name a bridge or webhook whose worker, of "
+                    "version 0.4.0 or later, has run within the last 7 days"
+                )
+            return range(self._offsets.starts(self._topic, 1)[0], self._offsets.end(self._topic))
+
+    def between(self, start: int = 0, end: int | None = None) -> Iterator[DeadLetter]:
+        """Oldest first, from one offset to before another."""
+        kept = self.offsets()
+        return self._read(
+            max(start, kept.start), kept.stop if end is None else min(end, kept.stop), kept.stop
+        )
+
+    def newest_before(self, end: int | None = None) -> Iterator[DeadLetter]:
+        """Newest first, without their content."""
+        kept = self.offsets()
+        for stop in range(kept.stop if end is None else min(end, kept.stop), kept.start, -_STEP):
+            letters = self._read(max(kept.start, stop - _STEP), stop, kept.stop)
+            yield from reversed([one.without_content() for one in letters])
+
+    def since(self, at_ms: int) -> Iterator[DeadLetter]:
+        """Oldest first, from a time on."""
+        self.offsets()
+        with self._kafka_errors():
+            return self.between(self._offsets.at_time(self._topic, at_ms, 1)[0])
+
+    def at(self, offset: int) -> DeadLetter:
+        """One letter."""
+        for letter in list(self.between(offset, offset + 1)):
+            return letter
+        raise NotFoundError(f"{self._name} has no dead letter at offset {offset}")
+
+    def among_all_messages(self, since_ms: int) -> Iterator[DeadLetter]:
+        """Search `tbmq.msg.all`, which also has those of a worker before 0.4.0."""
+        self.offsets()
+        topic = self._topics.publishes
+        with self._kafka_errors():
+            ends = self._offsets.ends(topic)
+            for partition, start in self._offsets.at_time(topic, since_ms, ends).items():
+                for _, at_ms, document in self._join(
+                    self._ranges.records(topic, partition, start, ends[partition])
+                ):
+                    yield DeadLetter(None, at_ms, document)
+
+    def resend(self, letters: Iterable[DeadLetter]) -> int:
+        """Append them to the integration's queue, which nobody else reads. Returns their number."""
+        remaining, count, ids, is_complete = iter(letters), 0, list[str](), False
+        try:
+            with self._kafka_errors(), closing(BatchWriter(self._kafka)) as writer:
+                while batch := [one.document for one in islice(remaining, _BATCH)]:
+                    count += len(batch)
+                    ids += [one.id for one in batch[: MOST_ITEMS - len(ids)]]
+                    self._append(writer, batch)
+            is_complete = True
+        finally:
+            if count:
+                summary = f"Resent {counted(count, 'dead letter')} of {self._name}"
+                record_change(
+                    summary if is_complete else f"Not confirmed: {summary}", integration=self._name, ids=ids
+                )
+        return count
+
+    def _append(self, writer: BatchWriter, batch: list[Document]) -> None:
+        queue, reports = self._topics.application(self._client_id), list[KafkaError | None]()
+        with writer.batch() as produce:
+            for one in batch:
+                try:
+                    produce(
+                        queue,
+                        one.payload_bytes,
+                        _KEY,
+                        headers=resent_headers(self._name, one),
+                        on_delivery=lambda error, _: reports.append(error),
+                    )
+                except KafkaException as error:
+                    reports.append(error.args[0])
+        if errors := [error for error in reports if error is not None]:
+            if errors[0].code() == KafkaError.MSG_SIZE_TOO_LARGE:
+                raise RejectedError(
+                    "a dead letter is larger than a Kafka record may be: resend the others by their offsets"
+                )
+            raise KafkaException(errors[0])
+
+    def _read(self, start: int, stop: int, end: int) -> Iterator[DeadLetter]:
+        """The letters that begin before `stop`."""
+        with self._kafka_errors():
+            records = self._ranges.records(self._topic, 0, start, min(end, stop + _PARTS_WITHIN))
+            with closing(records):
+                for offset, at_ms, document in self._join(_without_repeats(records), stop):
+                    yield DeadLetter(offset, at_ms, document)
+
+    def _join(
+        self, records: Iterable[Message], stop: float = float("inf")
+    ) -> Iterator[tuple[int, int, Document]]:
+        """A letter's parts follow each other, because one client publishes them in order."""
+        first, parts, next_label = 0, list[bytes](), b""
+        for record in records:
+            if not parts and offset_of(record) >= stop:
+                return
+            headers = record_headers(record)
+            label = h.first(headers, _LABEL)
+            if label is None or h.first(headers, h.CLIENT_ID) != self._client_id.encode():
+                continue
+            id, _, position = label.rpartition(b" ")
+            part, _, count = position.partition(b"/")
+            if part == b"1":
+                first, parts = offset_of(record), []
+            elif label != next_label or not parts:
+                parts = []
+                continue
+            parts.append(record.value() or b"")
+            next_label = b"%s %d/%s" % (id, len(parts) + 1, count)
+            if part == count:
+                text, parts = b"".join(parts), []
+                with suppress(RecordError):  # a hook has changed it
+                    if first < stop:
+                        yield first, record.timestamp()[1], decode_letter(text)
+
+    @contextmanager
+    def _kafka_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except (KafkaException, KafkaIOError) as error:
+            raise NotReadyError(f"Kafka at {self._kafka} has failed: {error}") from error
+
+
+def _without_repeats(records: Iterable[Message]) -> Iterator[Message]:
+    """The router writes at least once."""
+    repeats = Repeats()
+    for record in records:
+        try:
+            route = decode_route(record_headers(record))
+        except RecordError:  # one of the router's markers
+            continue
+        if not repeats.is_repeat(route.partition, route.offset, "", route.filter):
+            yield record
