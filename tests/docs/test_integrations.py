@@ -51,8 +51,10 @@ def check(file, kafka, gateway):
 @pytest.mark.timeout(900)
 async def test_the_examples_work(tmp_path, monkeypatch, connect):  # noqa: F811
     start, watch = blocks("integrations.md", "sh")
-    for name, value in re.findall(r"(\w+)=(\S+)", start):
-        monkeypatch.setenv(name, value)
+    export = start.splitlines()[0] + '; printf %s "$WEBHOOK_SECRET"'
+    secret = await asyncio.to_thread(subprocess.check_output, ["sh", "-c", export], text=True)
+    monkeypatch.setenv("WEBHOOK_SECRET", secret)
+    monkeypatch.setenv(*re.search(r"(SLUICEMQ_\w+)=(\S+)", start).groups())
     async with OtherBroker("mosquitto", tmp_path) as remote:
         with HttpEndpoint() as endpoint:
             text = "".join(blocks("integrations.md", "toml"))
@@ -83,7 +85,11 @@ async def test_the_examples_work(tmp_path, monkeypatch, connect):  # noqa: F811
                 await eventually(endpoint.documents, "the webhook")
                 [request] = endpoint.requests
                 assert (request.path, json.loads(request.body)["payload"]) == ("/alarms/oslo", "smoke")
-                assert request.headers["webhook-signature"].startswith("v1,")
+                assert (
+                    pytest.importorskip("standardwebhooks")
+                    .Webhook(secret)
+                    .verify(request.body, dict(request.headers))
+                )
 
                 assert await asyncio.to_thread(exchange_records, kafka) == (b"oslo", b"smoke")
                 assert await ours.payloads(seconds=180) == ["stop"]
