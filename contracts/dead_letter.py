@@ -63,7 +63,7 @@ def decode_letter(text: bytes) -> Document:
     """Read the joined parts of a dead letter; raises `RecordError`."""
     try:
         return msgspec.json.decode(text, type=Document)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise RecordError(f"a dead letter is not JSON of the documented form: {error}") from None
 
 

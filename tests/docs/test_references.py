@@ -46,7 +46,9 @@ def test_links_resolve(page):
 
 
 def test_cited_commands_exist(page, commands):
-    for name, subcommand in re.findall(r"`sluicemq ([a-z]+)(?: ([a-z][a-z-]*))?", page.read_text("utf-8")):
+    for name, subcommand in re.findall(
+        r"`sluicemq ([a-z][a-z-]*)(?: ([a-z][a-z-]*))?", page.read_text("utf-8")
+    ):
         assert name in commands
         if subcommand and hasattr(commands[name], "commands"):
             assert subcommand in commands[name].commands
