@@ -171,6 +171,29 @@ def test_compressed_payloads_are_inflated_up_to_the_limit(spark):
     assert read(spark, expected, "double", "data", "errors.reason", inflate=True) == expected
 
 
+@pytest.mark.usefixtures("any_size")
+def test_a_number_that_is_read_as_a_string_keeps_its_text(spark):
+    numbers = [
+        "12345678.5",
+        "1.50",
+        "0.0001",
+        "1e3",
+        "-0",
+        "-0.0",
+        "21.5",
+        "3",
+        "0.1234567890123456789",
+        "1" * 30,
+    ]
+    payloads = {f'{{"v":{one},"n":{one},"in":{{"v":[{one}]}},"m":{{"k":{one}}}}}': one for one in numbers}
+    schema = "v string, n double, `in` struct<v array<string>>, m map<string,string>"
+    assert read(
+        spark, payloads, schema, "data.v", "data.n", "data.`in`.v[0]", "data.m.k", "size(errors)"
+    ) == {payload: (one, float(one), one, one, 0) for payload, one in payloads.items()}
+    nested = '{"v":1.50,"json":{"a":1.50,"b":"1.50"}}'
+    assert read(spark, [nested], "v string, json string", "data.json") == {nested: ('{"a":1.50,"b":"1.50"}',)}
+
+
 def test_variants(spark):
     if spark.version.startswith("3."):
         with pytest.raises(ValueError, match="schema 'variant' is invalid"):

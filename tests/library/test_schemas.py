@@ -35,6 +35,9 @@ from tests.library.messages import CAME_AT
         ([b'{"iccid":89490200001234567891,"tags":{}}'], "iccid string, tags map<string, string>"),
         ([b'{"rssi":{"A4:C1:38:00:11:22":-70}}'], "rssi map<string, double>"),
         ([json.dumps({f"T{tag}": {"v": 1} for tag in range(40)}).encode()], "map<string, struct<v double>>"),
+        ([b'{"cpu":{"101":1.5,"102":2.5}}'], "cpu map<string, double>"),
+        ([b'{"10.0.0.1":1,"2026-01-02":2,"0x1F":3,"-4":4}'], "map<string, double>"),
+        ([b'{"1":1,"pm2.5":2}'], "`1` double, `pm2.5` double"),
         ([gzip.compress(b'{"a":1}')], "a double"),
     ],
 )

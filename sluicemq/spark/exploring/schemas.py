@@ -25,8 +25,10 @@ _LARGEST_PAYLOAD = 256 << 10
 """Larger payloads are not sampled, to spare the driver's memory."""
 _MOST_FIELDS, _MOST_ALIKE, _MOST_ALIKE_STRUCTS = 1_000, 200, 20
 """The keys of an object with more fields, or more that all have one type, are data. It becomes a map."""
-_ADDRESS = re.compile(r"(?i)(?=.*[0-9])(0x|eui-)?([0-9a-f][:-]?){12,}")
-"""A MAC address, an EUI or a UUID. Such keys are data too."""
+_DATA_KEY = re.compile(
+    r"(?i)(?=.*[0-9])((0x|eui-)?([0-9a-f][:-]?){12,}|0x[0-9a-f]+|[-+]?[0-9]+([-.:/_T ][0-9]+)*Z?)"
+)
+"""A MAC address, an EUI, a UUID, or digits as in a number, an IP address or a date. Such keys are data too."""
 _OLDEST, _NEWEST = timedelta(days=-3_653).total_seconds(), timedelta(days=31).total_seconds()
 """How far a Unix time is from the arrival of the messages. Any other number is more likely a counter."""
 _ISO_TIME = re.compile(
@@ -128,7 +130,7 @@ def _object_type(objects: list[dict[str, Any]], depth: int, came_at: float) -> s
     if (
         len(fields) <= _MOST_FIELDS
         and all(map(str.isprintable, fields))
-        and not all(map(_ADDRESS.fullmatch, fields))
+        and not all(map(_DATA_KEY.fullmatch, fields))
     ):
         kinds = {name: _type_of(values, name, depth + 1, came_at) for name, values in fields.items()}
         kind, *others = set(kinds.values())

@@ -7,6 +7,7 @@ plan does not grow with the schema. The expressions are generated as SQL, becaus
 sql          literals, named values, and Spark's JSON parser
 kinds        walks and maps the types of a schema
 scalars      numbers, times and other single values
+numbers      keeps the text of numbers that the parser would respell
 plain        the regular expression that recognizes plain payloads
 fields       finds the fields of a struct, in any letter case
 containers   converts other payloads with an expression for each container

@@ -11,6 +11,7 @@ from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
 from sluicemq.spark.payloads.fields import NO_FIELD, SPELLING, find_field, has_any, spellings, with_names
 from sluicemq.spark.payloads.kinds import children, ddl, depth, is_variant, numbered, places_by_type, walk
+from sluicemq.spark.payloads.numbers import unmarked
 from sluicemq.spark.payloads.scalars import convert_scalar, rejection
 from sluicemq.spark.payloads.sql import (
     NO_ERRORS,
@@ -43,15 +44,19 @@ def _expressions(kind: T.DataType) -> int:
     return 1 + sum(map(_expressions, set(children(kind))))
 
 
-def convert_parts(text: str, kind: T.DataType, zone: str | None, path: str = _WHOLE) -> str:
-    """A value of any type but `variant`. The fields of its structs are numbered."""
+def convert_parts(
+    text: str, kind: T.DataType, zone: str | None, path: str = _WHOLE, *, is_marked: bool
+) -> str:
+    """A value of any type but `variant`. The fields of its structs are numbered. See `numbers` for the marks."""
+    if is_marked and not children(kind):
+        text = unmarked(text)
     if isinstance(kind, T.StringType):
         return struct(data=text, errors=NO_ERRORS)
     rejected = error("''" if path == _WHOLE else path, literal(rejection(kind)))
     if isinstance(kind, T.StructType):
-        converted = _convert_struct(kind, zone, path)
+        converted = _convert_struct(kind, zone, path, is_marked)
     elif children(kind):
-        converted = _convert_elements(kind, zone, path)
+        converted = _convert_elements(kind, zone, path, is_marked)
     else:
         errors = f"IF(data IS NULL AND text IS NOT NULL, {rejected}, {NO_ERRORS})"
         checked = typed_let(
@@ -64,18 +69,24 @@ def convert_parts(text: str, kind: T.DataType, zone: str | None, path: str = _WH
     return typed_let("text", _TEXT, text, typed_let("parts", parts, parse("text", parts), either))
 
 
-def _convert_elements(kind: T.DataType, zone: str | None, path: str) -> str:
+def _convert_elements(kind: T.DataType, zone: str | None, path: str, is_marked: bool) -> str:
     [element], key = children(kind), f"key{depth(kind)}"
     if isinstance(kind, T.ArrayType):
-        item = convert_parts("part", element, zone, f"concat_ws('', {path}, '[', CAST({key} AS string), ']')")
+        item = convert_parts(
+            "part",
+            element,
+            zone,
+            f"concat_ws('', {path}, '[', CAST({key} AS string), ']')",
+            is_marked=is_marked,
+        )
         items = f"transform(parts, (part, {key}) -> {item})"
         return let("items", items, struct(data="items.data", errors="flatten(items.errors)"))
-    item = convert_parts("part", element, zone, f"concat_ws('.', {path}, {key})")
+    item = convert_parts("part", element, zone, f"concat_ws('.', {path}, {key})", is_marked=is_marked)
     data, errors = "transform_values(items, (_, item) -> item.data)", "flatten(map_values(items).errors)"
     return let("items", f"transform_values(parts, ({key}, part) -> {item})", struct(data=data, errors=errors))
 
 
-def _convert_struct(kind: T.StructType, zone: str | None, path: str) -> str:
+def _convert_struct(kind: T.StructType, zone: str | None, path: str, is_marked: bool) -> str:
     """Fields of one type are converted as an array, so that they share an expression."""
     field, spelled = f"field{depth(kind)}", spellings(kind)
     groups: dict[str, str] = {}
@@ -84,7 +95,9 @@ def _convert_struct(kind: T.StructType, zone: str | None, path: str) -> str:
     for child, places in places_by_type(kind).items():
         name = f"g{len(groups)}"
         fields = constant([spelled[place] for place in places], f"array<struct<{SPELLING}>>")
-        result = convert_parts(find_field(field), child, zone, f"concat_ws('.', {path}, {field}.name)")
+        result = convert_parts(
+            find_field(field), child, zone, f"concat_ws('.', {path}, {field}.name)", is_marked=is_marked
+        )
         groups[name] = f"transform({fields}, {field} -> {result})"
         types.add(name, T.ArrayType(result_type(numbered(child))))
         results |= {place: f"groups.{name}[{number}]" for number, place in enumerate(places)}

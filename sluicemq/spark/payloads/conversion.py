@@ -15,6 +15,7 @@ from sluicemq.spark.payloads.kinds import (
     places_by_type,
     walk,
 )
+from sluicemq.spark.payloads.numbers import INEXACT, MARK, needs_marks
 from sluicemq.spark.payloads.plain import STRING, plain_pattern
 from sluicemq.spark.payloads.rewriting import parse_rewritten
 from sluicemq.spark.payloads.scalars import convert_scalar, rejection
@@ -24,9 +25,6 @@ PADDING = " \t\r\n\0\ufeff"
 """What may surround a payload. C programs send their terminator, and editors add a byte order mark."""
 NOT_FINITE = r"(?i:[+-]?(?:nan|infinity|inf|ovf))\b"
 """As C and Arduino print these numbers, which JSON does not have."""
-
-_LONG_FRACTION = r"-?(?=[0-9.]{17})[0-9]++\.[0-9]++(?:[eE][+-]?[0-9]++)?"
-"""As text, the parser would round it to a double."""
 
 
 def convert_payload(text: str, kind: T.DataType, zone: str | None) -> str:
@@ -48,7 +46,7 @@ def _convert_container(text: str, repaired: str, kind: T.DataType, zone: str | N
     plain = parse(f"CASE WHEN {text} RLIKE {literal(plain_pattern(kind))} THEN {text} END", parsed)
     if is_small(kind):
         first = typed_let("plain", numbered(parsed), plain, _if_plain(_convert_texts("plain", kind, zone)))
-        return f"coalesce({first}, {convert_parts(repaired, kind, zone)})"
+        return f"coalesce({first}, {convert_parts(repaired, kind, zone, is_marked=needs_marks(kind))})"
     result = f"coalesce({let('plain', plain, _if_plain('plain'))}, {parse_rewritten(repaired, kind, zone)})"
     if not _has_texts(kind):
         return result
@@ -94,15 +92,15 @@ def _trim(text: str) -> str:
 
 
 def _repair(text: str, kind: T.DataType) -> str:
-    """Trim a text, and quote the numbers that the parser would reject or round, outside strings."""
-    has_decimals = any(isinstance(one, T.DecimalType) for one in walk(kind))
-    numbers = f"{NOT_FINITE}|{_LONG_FRACTION}" if has_decimals else NOT_FINITE
+    """Trim a text, and quote the numbers that the parser would reject or respell, outside strings."""
+    is_marked = needs_marks(kind)
+    numbers = f"{NOT_FINITE}|{INEXACT}" if is_marked else NOT_FINITE
     token = rf"(?<=[\s:,\[])(?:{numbers})"
     single_quoted = STRING.replace('"', "'")  # which the parser accepts
-    skipped = rf"""(?:[\s:,]|{STRING}|{single_quoted}|(?!{token})[^"'][0-9.]*+)*+"""
-    pattern, quoted = literal(rf"\G({skipped})({token})"), literal('$1"$2"')
+    skipped = rf"""(?:[\s:,\[]|{STRING}|{single_quoted}|(?!{token})[^"'][0-9.]*+)*+"""
+    pattern, quoted = literal(rf"\G({skipped})({token})"), literal(f'$1"{MARK if is_marked else ""}$2"')
     replaced = f"regexp_replace({_trim(text)}, {pattern}, {quoted})"
-    if has_decimals:
+    if is_marked:
         return replaced
     # Searching bytes is several times faster.
     words = " OR ".join(f"contains(lowered, '{word}')" for word in ("nan", "inf", "ovf"))

@@ -17,18 +17,26 @@ from os.path import commonprefix
 from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
 from sluicemq.spark.payloads.kinds import children, is_variant
+from sluicemq.spark.payloads.numbers import INEXACT
 
 STRING = r'"(?>[^"\\]*)(?:"|(?:\\.[^"\\]*+)++")'
 
 _NEVER = "(?!)"
 _COLON, _NEXT = r"\s*:\s*", r"\s*(?:,\s*|(?=[\]}]))"
 _DEEPEST_SKIPPED = 8
-_CONTAINER = reduce(
-    lambda inner, _: rf"""[\[{{](?:{STRING}|[^"'\[\]{{}}]++|{inner})*+[\]}}]""",
-    range(_DEEPEST_SKIPPED),
-    _NEVER,
-)
-_ANY = rf"{STRING}|[\w.+-]++|{_CONTAINER}"
+
+
+def _any_value(token: str) -> str:
+    """`token` matches what is neither a string nor a container."""
+    container = reduce(
+        lambda inner, _: rf"[\[{{](?:{STRING}|[\s:,]++|{token}|{inner})*+[\]}}]",
+        range(_DEEPEST_SKIPPED),
+        _NEVER,
+    )
+    return f"{STRING}|{token}|{container}"
+
+
+_ANY = _any_value(r"[\w.+-]++")
 _DAY = (
     r"(?:\d{4}-(?:(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])|(?:0[13-9]|1[0-2])-(?:29|30)|(?:0[13578]|1[02])-31)"
     r"|20(?:[02468][048]|[13579][26])-02-29)"
@@ -38,7 +46,7 @@ _TIME = (
 )
 _UNIX_TIME = r"(?:[1-8]\d{9}(?:\d{3}){0,3}|\d{1,9})(?:\.\d{1,9})?"
 _SCALARS: tuple[tuple[type[T.DataType], str], ...] = (
-    (T.StringType, _ANY),
+    (T.StringType, _any_value(rf"(?!{INEXACT})[\w.+-]++")),
     (T.BooleanType, "true|false"),
     # The parser reads a number that is too large as infinity, and a byte of 200 as -56.
     (T.DoubleType, r"[-0-9.]{1,99}+(?:[eE][+-]?\d\d?)?"),

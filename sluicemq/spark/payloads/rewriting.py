@@ -19,6 +19,7 @@ from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
 from sluicemq.spark.payloads.fields import NO_FIELD, SPELLING, find_field, has_any, spellings, with_names
 from sluicemq.spark.payloads.kinds import children, depth, is_variant, map_scalars, parsed_as, walk
+from sluicemq.spark.payloads.numbers import needs_marks, unmarked
 from sluicemq.spark.payloads.plain import STRING
 from sluicemq.spark.payloads.scalars import convert_scalar, rejection
 from sluicemq.spark.payloads.sql import ERRORS, NO_TEXT, constant, let, literal, parse, struct, typed_let
@@ -49,7 +50,9 @@ def parse_rewritten(text: str, kind: T.DataType, zone: str | None) -> str:
     joined = f"aggregate({rounds}, concat_ws('', checked.pieces.json), {reject})"
     errors = "filter(checked.pieces.error, error -> error IS NOT NULL)"
     result = struct(data=parse(joined, map_scalars(kind, parsed_as)), errors=errors)
-    checked = struct(pieces=f"transform(pieces, piece -> {_check(rows, zone)})")
+    restored = _piece("piece.json", "piece.kind", "piece.path", unmarked("piece.text"))
+    pieces = f"transform(pieces, piece -> {restored})" if needs_marks(kind) else "pieces"
+    checked = struct(pieces=f"transform({pieces}, piece -> {_check(rows, zone)})")
     finish = f"pieces -> {typed_let('checked', _CHECKED, checked, result)}"
     # The cast makes every field nullable, as it is in later rounds.
     loop = f"aggregate({rounds}, CAST(array({whole}) AS {_PIECES}), {split}, {finish})"
