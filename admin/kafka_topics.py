@@ -8,7 +8,14 @@ from dataclasses import dataclass, replace
 
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
-from contracts.kafka_topics import MIN_IN_SYNC, SAFE_IN_SYNC, SAFE_REPLICATION, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import (
+    MIN_IN_SYNC,
+    SAFE_IN_SYNC,
+    SAFE_REPLICATION,
+    UNCLEAN_ELECTION,
+    KafkaTopic,
+    KafkaTopics,
+)
 from contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
@@ -99,16 +106,18 @@ class TopicAdministration:
         return names
 
     def _durability(self, name: str, replication: int) -> tuple[int, dict[str, str]]:
-        """The replication factor of a new topic, and `min.insync.replicas` if the cluster's default is too low."""
+        """The replication factor of a new topic, and the settings for which the cluster's default is unsafe."""
         defaults = self.admin.validate(name)
-        default, in_sync = defaults or (AUTOMATIC, 1)
+        default, settings = defaults or (AUTOMATIC, {})
         # If Kafka rejects its own default, brokers are missing: let the creation fail rather than settle for less.
         if replication == AUTOMATIC and defaults:
             # Ask the controller instead of counting brokers: it also knows those that are down at the moment.
             higher = range(SAFE_REPLICATION, max(default, 1), -1)
             replication = next((count for count in higher if self.admin.validate(name, count)), default)
-        is_unsafe = replication >= SAFE_REPLICATION and in_sync < SAFE_IN_SYNC
-        return replication, {MIN_IN_SYNC: str(SAFE_IN_SYNC)} if is_unsafe else {}
+        config = {UNCLEAN_ELECTION: "false"} if settings.get(UNCLEAN_ELECTION) == "true" else {}
+        if replication >= SAFE_REPLICATION and int(settings.get(MIN_IN_SYNC, 1)) < SAFE_IN_SYNC:
+            config[MIN_IN_SYNC] = str(SAFE_IN_SYNC)
+        return replication, config
 
     @admin_errors()
     def remove(self, name: str) -> bool:

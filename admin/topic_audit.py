@@ -11,6 +11,7 @@ from contracts.kafka_topics import (
     MIN_IN_SYNC,
     SAFE_IN_SYNC,
     SAFE_REPLICATION,
+    UNCLEAN_ELECTION,
     KafkaTopic,
     KafkaTopics,
 )
@@ -28,8 +29,7 @@ from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""
 REPLICATION = "replication factor"
-_UNCLEAN_ELECTION = "unclean.leader.election.enable"
-ADVISORY = frozenset({"segment.bytes", REPLICATION, MIN_IN_SYNC, _UNCLEAN_ELECTION})
+ADVISORY = frozenset({"segment.bytes", REPLICATION, MIN_IN_SYNC, UNCLEAN_ELECTION})
 
 
 def is_advisory(difference: Difference) -> bool:
@@ -134,7 +134,7 @@ class TopicAudit:
 
     def _corrections(self, state: TopicState) -> dict[str, str]:
         """Settings that are normally left to the cluster, but whose value on this topic is unsafe."""
-        safe = {"cleanup.policy": "delete", _UNCLEAN_ELECTION: "false"}
+        safe = {"cleanup.policy": "delete", UNCLEAN_ELECTION: "false"}
         needed = {name: value for name, value in safe.items() if state.effective.get(name, value) != value}
         replicas = max(state.replication, self.replication)
         in_sync = int(state.effective.get(MIN_IN_SYNC, SAFE_IN_SYNC))

@@ -35,6 +35,7 @@ JOB_TABLES = ("router", "sink", "sinks", "archive", "messages", "statistics")
 OTHER_VARIABLES = (
     FILE_VARIABLE,
     "SLUICEMQ_HOME",
+    "SLUICEMQ_KAFKA_VERSION",
     "SLUICEMQ_MAKE_CLASS_ARCHIVE",
     "SLUICEMQ_NOTEBOOK_SECONDS",
     "SLUICEMQ_STACK",

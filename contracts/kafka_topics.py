@@ -40,6 +40,7 @@ MARKER_TOPICS = ("msg.shared.state", "sys.edges")
 """Written by a transaction for each batch. The first is only read whole, and the second has no tombstones."""
 RETAINED_COMPACTION_LAG_MS = _HOUR_MS
 """Compaction keeps a key's newest record, which need not be the valid one; gateways have this long to rewrite it."""
+UNCLEAN_ELECTION = "unclean.leader.election.enable"
 MIN_IN_SYNC = "min.insync.replicas"
 SAFE_REPLICATION, SAFE_IN_SYNC = 3, 2
 """The fewest replicas, and in-sync replicas, with which a failed broker neither blocks writes nor loses records."""

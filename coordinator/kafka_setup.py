@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import logging
+from contextlib import suppress
+
 from contracts.consumer_groups import (
     forwarders_group,
     intake_group,
@@ -9,12 +12,22 @@ from contracts.consumer_groups import (
     sessions_group,
     shares_group,
 )
-from contracts.kafka_topics import KafkaTopics
+from contracts.kafka_topics import UNCLEAN_ELECTION, KafkaTopics
 from coordinator.config import CoordinatorConfig
+from kafkaio import Kafka, KafkaException
+from kafkaio.metadata import Metadata
 from kafkaio.preflight import check_access
 from kafkaio.record_limits import check_packet_limit
 from kafkaio.role_topics import create_coordinator_topics
-from kafkaio.topics import check_cleanup_policies, create_topics, partition_counts
+from kafkaio.topics import (
+    check_cleanup_policies,
+    create_topics,
+    partition_counts,
+    topic_setting,
+    topics_command,
+)
+
+log = logging.getLogger(__name__)
 
 _GROUPS = (sessions_group, shares_group, schedulers_group, forwarders_group, intake_group)
 
@@ -51,5 +64,20 @@ def prepare_kafka(config: CoordinatorConfig) -> dict[str, int]:
     create_coordinator_topics(kafka, topics)
     check_cleanup_policies(kafka, topics)
     check_packet_limit(kafka, topics, config.max_packet_size)
+    _warn_of_risks(kafka, topics, essential)
     history = [topics.historical] if config.historical_interval else []
     return partition_counts(kafka, [*essential, topics.traces, topics.states, *history])
+
+
+def _warn_of_risks(kafka: Kafka, topics: KafkaTopics, essential: list[str]) -> None:
+    if unclean := [
+        name for name, value in topic_setting(kafka, essential, UNCLEAN_ELECTION).items() if value == "true"
+    ]:
+        log.warning(
+            "%s is true for %s, so an election can lose acknowledged messages: run `%s`",
+            UNCLEAN_ELECTION,
+            ", ".join(unclean),
+            topics_command("repair", kafka, topics.prefix),
+        )
+    with suppress(KafkaException):  # the next request reports that
+        Metadata(kafka).topic_id(topics.publishes)  # it warns if there is none

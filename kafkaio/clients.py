@@ -11,6 +11,7 @@ from typing import Any
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient
 
+from kafkaio.aws_iam import iam_token
 from kafkaio.client_log import LOGGED, QUIET
 from sluicemq.formats.message_topics import (
     LARGEST_RECORD_BYTES,
@@ -18,7 +19,7 @@ from sluicemq.formats.message_topics import (
     MAX_ROUTED_RECORD_BYTES,
 )
 from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
-from sluicemq.kafka.security import OAuthLogin, PasswordLogin
+from sluicemq.kafka.security import AwsIamLogin, OAuthLogin, PasswordLogin
 
 Config = Mapping[str, Any]
 """Properties by librdkafka's names."""
@@ -137,6 +138,7 @@ def _common_config(connection: KafkaConnection, logged: bool) -> dict[str, Any]:
         "reconnect.backoff.ms": 1_000,
         "reconnect.backoff.max.ms": 2_000,
         "socket.timeout.ms": connection.timeout_ms,
+        "connections.max.idle.ms": connection.idle_ms,
         # TLS and SASL take eight round trips.
         "socket.connection.setup.timeout.ms": 3 * connection.timeout_ms,
         # Only a refresh reveals that a frozen broker has lost its partitions; the default is five minutes.
@@ -145,8 +147,8 @@ def _common_config(connection: KafkaConnection, logged: bool) -> dict[str, Any]:
     }
 
 
-def _security_config(connection: KafkaConnection) -> dict[str, str]:
-    config: dict[str, str | None] = {"security.protocol": connection.protocol}
+def _security_config(connection: KafkaConnection) -> dict[str, Any]:
+    config: dict[str, Any] = {"security.protocol": connection.protocol}
     if tls := connection.tls:
         config |= {
             "ssl.ca.pem": tls.authorities,
@@ -166,5 +168,12 @@ def _security_config(connection: KafkaConnection) -> dict[str, str]:
                 "sasl.oauthbearer.client.secret": login.client_secret,
                 "sasl.oauthbearer.scope": login.scope,
                 "sasl.oauthbearer.extensions": ",".join(map("=".join, login.extensions)),
+            }
+        case AwsIamLogin() as login:
+            iam_token(login, connection.bootstrap)  # raises the cause, which librdkafka would hide
+            # librdkafka calls it in a thread of its own, so a client that is never polled renews its token too.
+            config |= {
+                "sasl.mechanism": "OAUTHBEARER",
+                "oauth_cb": lambda _: iam_token(login, connection.bootstrap),
             }
     return {name: value for name, value in config.items() if value}

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from typing import TypeVar
 
 from confluent_kafka import TopicCollection
-from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
+from confluent_kafka.admin import AdminClient, ConfigResource, DescribeClusterResult  # type: ignore[attr-defined]
 
 from kafkaio.shared_clients import shared_clients
 from sluicemq.kafka.connection import Kafka
 
+log = logging.getLogger(__name__)
+
 _Result = TypeVar("_Result")
+
+NO_TOPIC_ID = "A" * 22
+"""Zero, which a broker without topic ids reports."""
 
 
 @dataclass(frozen=True)
@@ -33,16 +39,25 @@ class Metadata:
 
     def cluster_id(self) -> str:
         """The id of the cluster."""
-        found = self._retry(lambda admin, seconds: admin.describe_cluster(request_timeout=seconds).result())
-        return str(found.cluster_id)
+        return str(self._cluster().cluster_id)
+
+    def racks(self) -> dict[int, str | None]:
+        """By the id of each running broker."""
+        return {node.id: node.rack for node in self._cluster().nodes}
 
     def topic_id(self, topic: str) -> str:
         """The id of a topic in Kafka's URL-safe spelling. A recreated topic has a new one."""
+        return self.raw_topic_id(topic).replace("/", "_").replace("+", "-")
+
+    def raw_topic_id(self, topic: str) -> str:
+        """The same in librdkafka's spelling. It warns once if the cluster has no ids."""
         wanted = TopicCollection([topic])
         found = self._retry(
             lambda admin, seconds: admin.describe_topics(wanted, request_timeout=seconds)[topic].result()
         )
-        return str(found.topic_id).replace("/", "_").replace("+", "-")
+        if (id := str(found.topic_id)) == NO_TOPIC_ID:
+            _warn_of_missing_ids(str(self._clients.connection))
+        return id
 
     def setting(self, name: str, topics: Collection[str]) -> dict[str, str]:
         """One setting of several topics, by topic."""
@@ -68,6 +83,20 @@ class Metadata:
             found[name] = Replicas(*min(counts, default=(0, 0)))
         return found
 
+    def _cluster(self) -> DescribeClusterResult:
+        cluster: DescribeClusterResult = self._retry(
+            lambda admin, seconds: admin.describe_cluster(request_timeout=seconds).result()
+        )
+        return cluster
+
     def _retry(self, query: Callable[[AdminClient, float], _Result]) -> _Result:
         clients = self._clients
         return clients.retry(lambda seconds: query(clients.admin, seconds), clients.round_trip.patience(0))
+
+
+@cache
+def _warn_of_missing_ids(bootstrap: str) -> None:
+    log.warning(
+        "Kafka at %s assigns no topic ids, so messages are skipped if a topic is deleted and created again: upgrade it",
+        bootstrap,
+    )

@@ -17,7 +17,7 @@ from kafkaio.clients import READER_GROUP, new_admin
 from kafkaio.shared_clients import shared_clients
 from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
-from sluicemq.kafka.security import OAuthLogin
+from sluicemq.kafka.security import AwsIamLogin, OAuthLogin
 from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
@@ -121,6 +121,10 @@ def _rejection(error: KafkaError, connection: KafkaConnection) -> str | None:
         )
     if error.code() != KafkaError._AUTHENTICATION or connection.login is None or "local: " in text:
         return None  # librdkafka also reports a connection lost during the login as an authentication error
+    if isinstance(connection.login, AwsIamLogin):
+        return (
+            "the broker rejected the IAM login; check that this is its IAM port, the region, and the policy"
+        )
     mechanism = connection.login.mechanism
     if "handshake" in text:
         return f"the listener does not offer SASL {mechanism}; check sasl.mechanism and security.protocol"

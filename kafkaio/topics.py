@@ -20,7 +20,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 )
 from confluent_kafka.cimpl import NewTopic
 
-from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import MIN_IN_SYNC, UNCLEAN_ELECTION, KafkaTopic, KafkaTopics
 from contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
@@ -117,8 +117,8 @@ def create_topics(
     Args:
         kafka: The cluster.
         topics: Topics of one prefix.
-        replication: Replicas of each partition; None copies these, `min.insync.replicas` and a raised packet
-            limit from `like`.
+        replication: Replicas of each partition; None copies these, `min.insync.replicas`, a ban on unclean
+            elections and a raised packet limit from `like`.
         like: An existing topic; by default `<prefix>.msg.all`.
         overrides: By default those of `SLUICEMQ_TOPIC_CONFIG`.
         seconds: How long to keep trying.
@@ -143,6 +143,11 @@ def create_topics(
         in_sync = requests.setting([like], MIN_IN_SYNC).get(like)
         if in_sync and ConfigSource(in_sync.source) is ConfigSource.DYNAMIC_TOPIC_CONFIG:
             inherited[MIN_IN_SYNC] = str(in_sync.value)
+        unclean = requests.setting([like], UNCLEAN_ELECTION).get(like)
+        if unclean and (
+            unclean.value == "true" or ConfigSource(unclean.source) is ConfigSource.DYNAMIC_TOPIC_CONFIG
+        ):
+            inherited[UNCLEAN_ELECTION] = "false"
         if limit := requests.setting([like], RECORD_LIMIT).get(like):
             packet_bytes = packet_limit(int(str(limit.value)))
             wanted = {name: sized_for(topic, packet_bytes) for name, topic in wanted.items()}

@@ -17,6 +17,7 @@ SEQUENCES = (
         "tests/live/",
         "tests/docs/test_integrations.py",
         "tests/upgrade/",
+        "tests/compatibility/test_versions.py",
         "tests/live/failures/",
         "tests/bench/chaos/test_run.py",
         "tests/slow_kafka/",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import socket
 from contextlib import ExitStack
 from pathlib import Path
@@ -16,6 +17,7 @@ from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read
 from admin.errors import AdminError, UsageError
 from admin.integrations.check import Outcome, check_connections
 from admin.integrations.kafka_job import running_kafka_job
+from admin.stack.jars import login_environment
 from configuration.integrations.bridge import BrokerUrl
 from configuration.integrations.file import Integrations, read_integrations
 from configuration.startup import configured_text
@@ -92,6 +94,7 @@ def integrate(
                 "listen-metrics": telemetry.listen and _next_port(telemetry.listen),
                 "log-format": log_format,
             }
+            os.environ.update(login_environment(connection))  # for the job
             folder = checkpoint or Path(f"{file}.checkpoint")
             is_job_started = exits.enter_context(running_kafka_job(folder, options, notify))
         try:

@@ -8,10 +8,11 @@ from typing import Annotated
 
 import typer
 
+from admin.cli.console import notify
 from admin.cli.kafka_options import Devices
 from admin.errors import AdminError, UsageError
 from admin.stack.spark_submit import require_spark
-from admin.stack.submission import Job, build_submission, has_remote_driver, job_help
+from admin.stack.submission import Job, build_submission, has_remote_driver, job_help, spark_warning
 from admin.stack.submit_arguments import split_arguments
 from configuration.startup import configured_flag, configured_text, load_configuration
 
@@ -51,6 +52,8 @@ def submit(
     else:
         words = _configured(job, context.args)
         submission = build_submission(job, words, _devices() if devices is None else devices)
+        if warning := spark_warning():
+            notify(f"Warning: {warning}")
     if print_only:
         typer.echo(submission.shell_line())
         return

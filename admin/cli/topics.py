@@ -24,12 +24,14 @@ from admin.cli.topic_acls import acls
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_errors import admin_errors
+from admin.kafka_requirements import access_warnings, cluster_problems
 from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
 from admin.topic_ordering import establish_rules, require_rules
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
+from contracts.record_sizes import sized_for
 from contracts.sizing import client_partitions
 from identity.changes import record_change
 from kafkaio.ordering import read_rules
@@ -168,7 +170,10 @@ def check(
     role: Role = "combined",
     devices: Devices = None,
 ) -> None:
-    """Check partitions, replication and settings of all topics under the prefix; exit status 1 if any differ."""
+    """Check that the cluster meets SluiceMQ's requirements, and the topics under the prefix. It creates none.
+
+    Exit status 1 if a requirement is unmet, or a topic is missing or has other partitions, replication or settings.
+    """
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
     counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
@@ -177,9 +182,14 @@ def check(
         audit = _audit(administration, names, replication_factor, max_packet_size)
         if names.states in audit.found:
             notify(_rules_line(administration, names, rules))
+        planned = [administration.overrides.apply(sized_for(one, audit.packet_bytes)) for one in topics]
+        problems = list(cluster_problems(administration.admin, names, planned))
+        warnings = [f"Warning: {one}" for one in access_warnings(administration.admin, names)]
     if differences := audit.differences(topics):
         _print(differences)
         notify(*_remedies(names, differences))
+    notify(*warnings, *(problems or ["The cluster meets SluiceMQ's requirements."]))
+    if differences or problems:
         raise typer.Exit(1)
     notify(f"All {len(audit.found)} topics are correct; the replication factor is {audit.replication}.")
 

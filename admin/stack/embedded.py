@@ -21,7 +21,7 @@ from admin.stack.administration import Administration, administration_at
 from admin.stack.data_folder import DataFolder, locked_data_folder
 from admin.stack.gateway import MqttAddress, coordinator_part, gateway_addresses, gateway_part, node_ids
 from admin.stack.integrations import StackIntegrations, forget_removed
-from admin.stack.jars import ensure_jars
+from admin.stack.jars import ensure_jars, login_environment
 from admin.stack.java import find_java
 from admin.stack.kafka import HEAP_MIB, KafkaBroker
 from admin.stack.metrics import MetricsPorts
@@ -133,6 +133,8 @@ class StackOptions:
     """Of a new cluster's session topics and `tbmq.msg.persisted`. Each costs CPU, so `devices` does not raise it."""
     integrations: Path | None = None
     """An integrations file. The stack is ready once each integration has made its first attempt."""
+    zookeeper: str | None = None
+    """As for `KafkaBroker`."""
 
 
 @dataclass(frozen=True)
@@ -369,7 +371,7 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
     if options.kafka_port:
         port = options.kafka_port
         require_free(LOOPBACK, port)
-    broker = KafkaBroker(data.kafka, port, controller_port, options.kafka_heap)
+    broker = KafkaBroker(data.kafka, port, controller_port, options.kafka_heap, zookeeper=options.zookeeper)
     return broker, reached_by(KafkaConnection(broker.bootstrap))
 
 
@@ -432,7 +434,9 @@ class _Launcher:
         cluster = SparkCluster(self.data.spark, free_ports(1)[0], wheel, self.options.spark_workers, cores)
         self.supervisor.start(cluster.master())
         for number in range(1, cluster.workers + 1):
-            self.supervisor.start(cluster.worker(number))
+            worker = cluster.worker(number)
+            environment = {**worker.environment, **login_environment(self.kafka.connection)}
+            self.supervisor.start(replace(worker, environment=environment))
         self.supervisor.wait_for("spark-master", spark_cluster.MASTER_STARTED, spark_cluster.SECONDS_TO_START)
         return cluster
 

@@ -10,18 +10,27 @@ import fcntl
 import hashlib
 import importlib.util
 import os
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from functools import cache
+from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-from admin.errors import AdminError, exit_status_of
+from admin.errors import AdminError, UsageError, exit_status_of
 from admin.stack.java import find_java
+from sluicemq.kafka.connection import KafkaConnection
+from sluicemq.kafka.security import AwsIamLogin
 
 DESCRIPTION = Path(__file__).with_name("ivy.xml")
 _DELTA_DESCRIPTION = Path(__file__).with_name("ivy-delta.xml")
+_MSK_DESCRIPTION = Path(__file__).with_name("ivy-msk.xml")
+KAFKA_VERSION, SPARK_VERSION = "4.1.1", "4.2.0"
+"""As in `ivy.xml`."""
+KAFKA_VERSION_VARIABLE = "SLUICEMQ_KAFKA_VERSION"
 ATTEMPTS = 3
 """Downloads are often interrupted. Ivy keeps completed files, so retries get through a flaky network."""
 
@@ -34,14 +43,44 @@ def home() -> Path:
     return (Path(cache) if cache else Path.home() / ".cache") / "sluicemq"
 
 
+def kafka_version() -> str:
+    """That of the embedded broker.
+
+    Raises:
+        UsageError: `SLUICEMQ_KAFKA_VERSION` is not a version.
+    """
+    chosen = os.environ.get(KAFKA_VERSION_VARIABLE) or KAFKA_VERSION
+    if not re.fullmatch(r"[0-9]+\.[0-9]+\.[0-9]+", chosen):
+        raise UsageError(f"{KAFKA_VERSION_VARIABLE} is {chosen!r}: give a version such as {KAFKA_VERSION}.")
+    return chosen
+
+
 def broker_jars() -> list[Path]:
     """Return the Kafka broker's class path, downloading it if needed."""
-    return sorted((ensure_jars() / "broker").glob("*.jar"))
+    if (chosen := kafka_version()) == KAFKA_VERSION:
+        return sorted((ensure_jars() / "broker").glob("*.jar"))
+    return sorted((_ensure(DESCRIPTION, ("broker",), {KAFKA_VERSION: chosen}) / "broker").glob("*.jar"))
 
 
-def connector_jars() -> list[Path]:
-    """Return the jars for `spark.jars`, downloading them if needed."""
-    return sorted((ensure_jars() / "connector").glob("*.jar"))
+def connector_jars(spark: str | None = None) -> list[Path]:
+    """Return the jars for `spark.jars` of a Spark version, by default PySpark's; downloads them if needed."""
+    if spark is None or spark == _pyspark_version():
+        return sorted((ensure_jars() / "connector").glob("*.jar"))
+    folder = _ensure(DESCRIPTION, ("connector",), {SPARK_VERSION: spark})
+    return sorted((folder / "connector").glob("*.jar"))
+
+
+def login_jars(kafka: KafkaConnection) -> list[Path]:
+    """Return what Spark needs besides the connector to log in, downloading it if needed."""
+    if not isinstance(kafka.login, AwsIamLogin):
+        return []
+    return sorted((_ensure(_MSK_DESCRIPTION, ("msk",)) / "msk").glob("*.jar"))
+
+
+def login_environment(kafka: KafkaConnection) -> dict[str, str]:
+    """Return the variable that adds the `login_jars` to any Spark process on this machine."""
+    jars = login_jars(kafka)
+    return {"SPARK_DIST_CLASSPATH": os.pathsep.join(map(str, jars))} if jars else {}
 
 
 def delta_jars() -> list[Path]:
@@ -55,16 +94,29 @@ def ensure_jars() -> Path:
     Raises:
         AdminError: The download failed, or the cache folder cannot be written.
     """
-    return _ensure(DESCRIPTION, ("broker", "connector"))
+    return _ensure(DESCRIPTION, ("broker", "connector"), {SPARK_VERSION: _pyspark_version()})
 
 
-def _ensure(description: Path, confs: Sequence[str]) -> Path:
-    """Return the folder with the jars of these Ivy configurations.
+@cache
+def _pyspark_version() -> str:
+    try:
+        return version("pyspark")
+    except PackageNotFoundError:
+        return SPARK_VERSION
+
+
+def _ensure(file: Path, confs: Sequence[str], revisions: Mapping[str, str] | None = None) -> Path:
+    """Return the folder with the jars of these Ivy configurations; `revisions` replace those of the file.
 
     Its name is a hash of the Ivy file, so each version has its own. It is renamed into place only when complete, so an
     interrupted download is never used.
     """
-    directory = home() / "jars" / hashlib.sha256(description.read_bytes()).hexdigest()[:12]
+    description = file.read_text()
+    for old, new in (revisions or {}).items():
+        description = description.replace(f'rev="{old}"', f'rev="{new}"')
+    is_whole = description.count("<conf ") == len(confs)
+    name = hashlib.sha256(description.encode()).hexdigest()[:12] + ("" if is_whole else f"-{confs[0]}")
+    directory = home() / "jars" / name
     if directory.is_dir():
         return directory
     try:
@@ -86,17 +138,18 @@ def unwritable_cache(error: OSError) -> AdminError:
     )
 
 
-def _fetch(description: Path, confs: Sequence[str], directory: Path) -> None:
+def _fetch(description: str, confs: Sequence[str], directory: Path) -> None:
     what = f"the {' and '.join(confs)} jars"
     sys.stderr.write(f"Fetching {what} (once) into {directory.parent}\n")
     with tempfile.TemporaryDirectory(dir=directory.parent) as temporary:
-        target = Path(temporary) / "new"
+        target, file = Path(temporary) / "new", Path(temporary) / "ivy.xml"
+        file.write_text(description)
         command = [
             find_java(),
             "-jar",
             str(_ivy()),
             "-ivy",
-            str(description),
+            str(file),
             "-confs",
             *confs,
         ]
@@ -135,6 +188,7 @@ def main() -> int:
 
 def _prefetch() -> None:
     ensure_jars()
+    broker_jars()
     if sys.argv[1:] == ["delta"]:
         delta_jars()
 

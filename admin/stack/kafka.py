@@ -76,6 +76,7 @@ queued.max.requests=200
 num.network.threads=2
 num.io.threads=4
 """
+_OF_KRAFT = ("process.roles", "controller.", "listener", "broker.")
 
 
 @dataclass(frozen=True)
@@ -87,6 +88,8 @@ class KafkaBroker:
     port: int
     controller_port: int
     heap_mib: int = HEAP_MIB
+    zookeeper: str | None = None
+    """A server's address, to run Kafka 3 without KRaft; only for tests."""
 
     @property
     def bootstrap(self) -> str:
@@ -104,14 +107,10 @@ class KafkaBroker:
             AdminError: Java is missing, or the jars could not be downloaded.
         """
         self.data.mkdir(parents=True, exist_ok=True)
-        log_dir = self.data / "log"
-        settings = _PROPERTIES.format(
-            host=LOOPBACK, port=self.port, controller_port=self.controller_port, log_dir=log_dir.absolute()
-        )
-        self._properties.write_text(settings)
+        self._properties.write_text(self._settings())
         # The marker is written last, so that an interrupted format is repeated.
         formatted = self.data / "formatted"
-        if not formatted.exists():
+        if not formatted.exists() and self.zookeeper is None:
             self._format()
             formatted.touch()
         command = broker_command(self._properties, self.heap_mib)
@@ -131,6 +130,19 @@ class KafkaBroker:
     def _properties(self) -> Path:
         return self.data / "kafka.properties"
 
+    def _settings(self) -> str:
+        log_dir = (self.data / "log").absolute()
+        text = _PROPERTIES.format(
+            host=LOOPBACK, port=self.port, controller_port=self.controller_port, log_dir=log_dir
+        )
+        if self.zookeeper is None:
+            return text
+        kept = [line for line in text.splitlines() if not line.startswith(_OF_KRAFT)]
+        # A killed broker can register again only after its session has expired.
+        added = [f"zookeeper.connect={self.zookeeper}", "zookeeper.session.timeout.ms=1500"]
+        added += ["zookeeper.connection.timeout.ms=60000", f"listeners=PLAINTEXT://{self.bootstrap}"]
+        return "\n".join([*kept, *added])
+
     def _format(self) -> None:
         command = [*storage_command(self._properties), "--ignore-formatted", "--cluster-id", _cluster_id()]
         done = subprocess.run(command, capture_output=True, text=True)
@@ -142,18 +154,19 @@ class KafkaBroker:
 def broker_command(properties: Path, heap_mib: int, *java_options: str) -> list[str]:
     """The command that runs a broker from the cached jars."""
     options = (f"-Xmx{heap_mib}m", *_JAVA, *use_archive("kafka", broker_jars()), *java_options)
-    return [*_java(*options), "kafka.Kafka", str(properties)]
+    return [*java_command(*options), "kafka.Kafka", str(properties)]
 
 
 def storage_command(properties: Path) -> list[str]:
     """The command that formats a broker's storage; append `--cluster-id`."""
-    java = _java(
+    java = java_command(
         "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", *read_archive("kafka", broker_jars())
     )
     return [*java, "kafka.tools.StorageTool", "format", "--config", str(properties)]
 
 
-def _java(*options: str) -> list[str]:
+def java_command(*options: str) -> list[str]:
+    """The command that runs a class of the broker's jars; append its name."""
     logging = f"-Dlog4j2.configurationFile={Path(__file__).with_name('log4j2.properties')}"
     return [find_java(), *options, logging, "-cp", ":".join(map(str, broker_jars()))]
 
@@ -167,7 +180,8 @@ def _cluster_id() -> str:
 @contextmanager
 def running_kafka(data: Path, stop_timeout: float = 15.0) -> Iterator[tuple[KafkaBroker, Supervisor]]:
     """Start one supervised broker on free ports, and stop it when the block exits."""
-    broker = KafkaBroker(data, *free_ports(2))
+    port, controller_port = free_ports(2)
+    broker = KafkaBroker(data, port, controller_port)
     part = broker.prepare(stop_timeout)
     with Supervisor(data / "logs") as supervisor:
         supervisor.start(part)

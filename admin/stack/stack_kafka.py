@@ -10,6 +10,7 @@ from admin.errors import AdminError, UsageError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import topic_administration
 from admin.stack.data_folder import DataFolder
+from admin.stack.jars import login_environment
 from admin.stack.supervisor import Part
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_marker_retention, shared_topics
 from admin.topic_ordering import establish_rules
@@ -52,6 +53,7 @@ class StackKafka:
             # Empty if there is no file, to mask an inherited one that is meant for another cluster.
             CONFIG_VARIABLE: str(self.connection.config_file or ""),
             OVERRIDES_VARIABLE: str(self.overrides),
+            **login_environment(self.connection),
         }
         command = [*part.command, "--topic-prefix", self.topics.prefix]
         return replace(part, command=command, environment={**part.environment, **environment})

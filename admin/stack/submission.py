@@ -7,13 +7,13 @@ import re
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
-from importlib.metadata import version
 from pathlib import Path
 
 from admin.errors import UsageError
-from admin.stack.jars import connector_jars, delta_jars
+from admin.stack.jars import connector_jars, delta_jars, login_jars
 from admin.stack.spark_submit import (
     ROUTER_JIT,
     installed_spark_home,
@@ -22,8 +22,11 @@ from admin.stack.spark_submit import (
     spark_environment,
 )
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
+from configuration.startup import configured_text
 from contracts.sizing import heap_for_devices
 from sluicemq.formats.archive import ArchiveFormat
+from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
+from sluicemq.kafka.errors import KafkaConfigError
 
 
 class Job(StrEnum):
@@ -62,6 +65,7 @@ _FILES = {
 }
 _JOBS_IN_IMAGE = "local:///opt/sluicemq/jobs"
 """Where the image built from docs/deploy/images/spark.Dockerfile has the jobs."""
+_SERIES, _TESTED = "4.2", ("4.2.0", "4.2.1")
 _COLLECTOR = re.compile(r"-XX:\+Use(Serial|Parallel|G1|Z|Shenandoah)GC ?")
 
 
@@ -150,13 +154,31 @@ def _spark_home() -> Path:
     """SPARK_HOME if it is set, otherwise the Spark that came with PySpark."""
     if not (named := os.environ.get("SPARK_HOME")):
         return installed_spark_home()
-    home, needed = Path(named), version("pyspark")
-    if not any(home.glob(f"jars/spark-core_*-{needed}*.jar")):
+    home = Path(named)
+    if not _spark_version(home).startswith(f"{_SERIES}."):
         raise UsageError(
-            f"SPARK_HOME ({home}) does not contain Spark {needed}: point it at that version, or unset it to use the"
+            f"SPARK_HOME ({home}) does not contain Spark {_SERIES}: point it at that version, or unset it to use the"
             " Spark installed with SluiceMQ."
         )
     return home
+
+
+def _spark_version(home: Path) -> str:
+    """Without a vendor's suffix; empty if there is no Spark."""
+    names = (
+        re.match(r"spark-core_[^-]+-([0-9]+\.[0-9]+\.[0-9]+)", jar.name) for jar in home.glob("jars/*.jar")
+    )
+    return next((found[1] for found in names if found), "")
+
+
+def spark_warning() -> str | None:
+    """Return a warning if the jobs would run on a patch release that they have not been tested with."""
+    found = _spark_version(_spark_home())
+    return (
+        None
+        if found in _TESTED
+        else f"Spark {found} should work, but only {' and '.join(_TESTED)} are tested."
+    )
 
 
 def _cluster_defaults(home: Path) -> dict[str, str]:
@@ -180,7 +202,11 @@ def _java_options(cluster: Mapping[str, str], given: SubmitArguments) -> dict[st
 
 
 def _missing_jars(home: Path, given: SubmitArguments) -> list[Path]:
-    jars = [] if any(home.glob("jars/spark-sql-kafka-*.jar")) else connector_jars()
+    jars = [] if any(home.glob("jars/spark-sql-kafka-*.jar")) else connector_jars(_spark_version(home))
+    if not any(home.glob("jars/aws-msk-iam-auth*.jar")):
+        with suppress(KafkaConfigError):  # the job reports it, and in cluster mode the file may be elsewhere
+            file = given.job_option("--kafka-config") or configured_text(CONFIG_VARIABLE)
+            jars += login_jars(KafkaConnection.load("unused:0", file))
     uses_delta = ArchiveFormat.DELTA in (given.job_option("--format"), given.job_option("--archive-format"))
     if archive := given.job_option("--archive"):
         # A replay has no format option: it reads what is there.

@@ -37,6 +37,7 @@ from bench.chaos.timeline import Timeline
 from bench.chaos.verdict import judge
 from bench.load.connections import allow_files
 from bench.secured_kafka import secured_kafka
+from bench.zookeeper import running_zookeeper
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 BATCH_SECONDS = 20
@@ -76,6 +77,10 @@ def chaos(
             help="Fail three secured Kafka brokers instead: each gets SIGTERM, kill -9 and 100 s of SIGSTOP.",
         ),
     ] = False,
+    zookeeper: Annotated[
+        bool,
+        typer.Option("--zookeeper", help="Use a broker with ZooKeeper. Set SLUICEMQ_KAFKA_VERSION to a 3.x."),
+    ] = False,
     backup: Annotated[
         bool, typer.Option("--backup", help="Take a backup during the run, then restore and check it.")
     ] = False,
@@ -110,8 +115,10 @@ def chaos(
     Clients move between gateways and edges meanwhile. What they record is checked against each delivery guarantee.
     A failed run keeps its data folder, with logs, a timeline and the Kafka records as text.
     """
-    if cluster and (fault or backup):
-        raise typer.BadParameter("--cluster has a fixed list of faults: omit --fault and --backup.")
+    if cluster and (fault or backup or zookeeper):
+        raise typer.BadParameter(
+            "--cluster has its own brokers and faults: omit --fault, --backup and --zookeeper."
+        )
     if small_limits and (cluster or backup or str(FLEET_STORM) in (fault or ())):
         raise typer.BadParameter(
             f"--small-limits drops what --cluster, --backup and {FLEET_STORM} require: run them separately."
@@ -145,7 +152,11 @@ def chaos(
     )
     holds = False
     try:
-        holds = _run(stack_options, options, console, out, on_cluster=cluster, keep=keep)
+        with ExitStack() as brokers:
+            if zookeeper:
+                address = brokers.enter_context(running_zookeeper(data / "zookeeper"))
+                stack_options = replace(stack_options, zookeeper=address)
+            holds = _run(stack_options, options, console, out, on_cluster=cluster, keep=keep)
     except AdminError as error:
         console.print(str(error), style="red")
     finally:

@@ -23,6 +23,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.clients import READER_GROUP, new_consumer, new_transactional_producer
 from sluicemq.kafka.connection import KafkaConnection
+from sluicemq.kafka.timeouts import START_SECONDS
 
 _TIMEOUT = 3.0  # seconds; a broker denies at once
 
@@ -107,11 +108,26 @@ def missing_transaction_acls(
 ) -> Iterator[str]:
     """The ids that no prefixed ACL covers."""
     for transactional_id in transactional_ids:
-        # The id itself would fence whoever is using it.
-        producer = new_transactional_producer(connection, f"{transactional_id}.acl-check", {"log_level": 0})
-        try:
-            producer.init_transactions(_TIMEOUT)
-        except KafkaException as error:
-            if error.args[0].code() != KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED:
+        if error := transaction_error(connection, transactional_id, _TIMEOUT):
+            if not is_denied(error):
                 return  # the coordinator is not ready, and the other ids would wait as long
             yield f"Write on transactional ids that begin with {transactional_id}"
+
+
+def transaction_error(
+    connection: KafkaConnection, prefix: str, seconds: float = START_SECONDS
+) -> KafkaError | None:
+    """Why a producer cannot begin transactions under an id with this prefix."""
+    # The prefix itself would fence whoever is using it as an id.
+    producer = new_transactional_producer(connection, f"{prefix}.acl-check", {"log_level": 0})
+    try:
+        producer.init_transactions(seconds)
+    except KafkaException as failure:
+        error: KafkaError = failure.args[0]
+        return error
+    return None
+
+
+def is_denied(error: KafkaError) -> bool:
+    """Whether a `transaction_error` is for lack of an ACL."""
+    return error.code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED

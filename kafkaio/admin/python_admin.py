@@ -6,6 +6,7 @@ import logging
 import socket
 import ssl
 import tempfile
+from collections.abc import Callable
 from typing import Any
 
 from kafka.admin import KafkaAdminClient
@@ -13,9 +14,10 @@ from kafka.errors import KafkaError
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
 from kafkaio.admin.oauth import fetch_token
+from kafkaio.aws_iam import iam_token
 from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
 from sluicemq.kafka.errors import KafkaConfigError, KafkaNotReadyError
-from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
+from sluicemq.kafka.security import AwsIamLogin, OAuthLogin, PasswordLogin, Tls
 from sluicemq.kafka.timeouts import round_trip
 
 # At debug level these log every request, including the password or token of a login.
@@ -49,6 +51,7 @@ def new_python_admin(kafka: Kafka, seconds: float) -> KafkaAdminClient:
                 client_id="sluicemq-admin",
                 bootstrap_timeout_ms=round(1_000 * bootstrap_seconds),
                 request_timeout_ms=round(1_000 * seconds),
+                connections_max_idle_ms=connection.idle_ms,
                 kafka_client=new_network,
                 **arguments,
             )
@@ -69,11 +72,16 @@ def _security_arguments(connection: KafkaConnection) -> dict[str, Any]:
                 "sasl_plain_username": username,
                 "sasl_plain_password": password,
             }
-        case OAuthLogin() as login:
+        case OAuthLogin() as oauth:
             arguments |= {
-                "sasl_mechanism": login.mechanism,
-                "sasl_oauth_token_provider": _TokenProvider(login),
+                "sasl_mechanism": oauth.mechanism,
+                "sasl_oauth_token_provider": _TokenProvider(
+                    lambda: fetch_token(oauth), dict(oauth.extensions)
+                ),
             }
+        case AwsIamLogin() as iam:
+            provider = _TokenProvider(lambda: iam_token(iam, connection.bootstrap)[0], {})
+            arguments |= {"sasl_mechanism": "OAUTHBEARER", "sasl_oauth_token_provider": provider}
     return arguments
 
 
@@ -119,11 +127,11 @@ def _load_key(context: ssl.SSLContext, pem: str) -> None:
 
 
 class _TokenProvider(AbstractTokenProvider):  # type: ignore[misc]  # kafka-python has no types
-    def __init__(self, login: OAuthLogin) -> None:
-        self._login = login
+    def __init__(self, fetch: Callable[[], str], extensions: dict[str, str]) -> None:
+        self._fetch, self._extensions = fetch, extensions
 
     def token(self) -> str:
-        return fetch_token(self._login)
+        return self._fetch()
 
     def extensions(self) -> dict[str, str]:
-        return dict(self._login.extensions)
+        return self._extensions

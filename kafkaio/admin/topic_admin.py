@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
+from confluent_kafka import KafkaException
 from kafka import TopicPartition, errors
 from kafka.admin import ConfigResource, KafkaAdminClient, OffsetSpec
+from kafka.protocol.api_key import ApiKey
 
-from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopic
+from contracts.kafka_topics import KafkaTopic
 from kafkaio.admin.python_admin import new_python_admin
+from kafkaio.metadata import Metadata
 from kafkaio.topics import TopicRejectedError
 from sluicemq.kafka.connection import Kafka, resolve
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
@@ -79,23 +83,35 @@ class TopicAdmin:
 
     def cluster_id(self) -> str:
         """The cluster's id, which does not depend on its addresses."""
-        return str(self._call(lambda client: client.describe_cluster())["cluster_id"])
+        with self._librdkafka() as metadata:
+            return metadata.cluster_id()
 
     def brokers(self) -> list[Broker]:
         """The brokers that are running."""
-        found = self._call(lambda client: client.describe_cluster())["brokers"]
-        return [Broker(one["broker_id"], one.get("rack")) for one in found if not one.get("is_fenced")]
+        with self._librdkafka() as metadata:
+            return [Broker(*one) for one in sorted(metadata.racks().items())]
+
+    def broker_settings(self) -> list[dict[str, str]]:
+        """Those of each running broker; they are empty if the cluster does not reveal them."""
+
+        def describe(client: KafkaAdminClient) -> Any:
+            resources = [ConfigResource("broker", str(one.id)) for one in self.brokers()]
+            return client.describe_configs(resources, config_filter="all").get("broker", {})
+
+        return [
+            {name: entry["value"] for name, entry in found.items() if entry["value"] is not None}
+            for found in self._call(describe).values()
+        ]
 
     def auto_creates_topics(self) -> bool:
         """Whether a broker has `auto.create.topics.enable`; False if the cluster does not reveal it."""
-        setting = "auto.create.topics.enable"
+        return any(one.get("auto.create.topics.enable") == "true" for one in self.broker_settings())
 
-        def describe(client: KafkaAdminClient) -> Any:
-            running = [one for one in client.describe_cluster()["brokers"] if not one.get("is_fenced")]
-            resources = [ConfigResource("broker", str(one["broker_id"]), [setting]) for one in running]
-            return client.describe_configs(resources, config_filter="all").get("broker", {})
-
-        return any(found.get(setting, {}).get("value") == "true" for found in self._call(describe).values())
+    def api_versions(self) -> dict[str, int]:
+        """The highest version of each request that a broker knows, by its name."""
+        # kafka-python's own `api_versions` fails on a request that is newer than the library.
+        found = self._call(lambda client: client.get_broker_version_data(self.brokers()[0].id)).api_versions
+        return {key.name: found[key.value][1] for key in ApiKey if key.value in found}
 
     def names(self, prefix: str = "") -> list[str]:
         """The topics whose names begin with `prefix`."""
@@ -116,26 +132,50 @@ class TopicAdmin:
             if topic["partitions"]
         }
 
-    def validate(self, name: str, replication: int = -1) -> tuple[int, int] | None:
-        """The replication and `min.insync.replicas` that a new topic would get; None if there are too few brokers.
+    def validate(self, name: str, replication: int = -1) -> tuple[int, dict[str, str]] | None:
+        """The replication and settings that a new topic would get; None if there are too few brokers.
 
         Nothing is created. A replication of -1 asks for the cluster's default, and stays -1 if that is not revealed.
         """
+        [result] = self._try_creating([KafkaTopic(name, 1)], replication)
+        if errors.for_code(result["error_code"]) is errors.InvalidReplicationFactorError:
+            return None
+        # The real creation reports any other error.
+        return max(replication, result.get("replication_factor", -1)), _settings_of(result)
 
-        def request(client: KafkaAdminClient) -> tuple[int, int] | None:
-            new = {name: {"num_partitions": 1, "replication_factor": replication}}
-            [result] = client.create_topics(new, validate_only=True, raise_errors=False)["topics"]
-            error = errors.for_code(result["error_code"])
-            if error.retriable:
-                raise error(result.get("error_message"))
-            if error is errors.InvalidReplicationFactorError:
-                return None
-            # The real creation reports any other error.
-            in_sync = result.get("configs", {}).get(MIN_IN_SYNC, {}).get("value") or 1
-            return max(replication, result.get("replication_factor", -1)), int(in_sync)
-
-        found: tuple[int, int] | None = self._call(request)
+    def creation_errors(self, topics: Sequence[KafkaTopic]) -> list[str | None]:
+        """For each topic, why the cluster would refuse it or ignore one of its settings. Nothing is created."""
+        found: list[str | None] = []
+        for topic, result in zip(topics, self._try_creating(topics, -1), strict=True):
+            actual = _settings_of(result)
+            changed = [
+                actual[name] for name, value in topic.config.items() if actual.get(name, value) != value
+            ]
+            if result["error_code"]:
+                found.append(result.get("error_message") or errors.for_code(result["error_code"]).__name__)
+            else:
+                found.append(
+                    f"it would use {changed[0]}" if changed and "cleanup.policy" in topic.config else None
+                )
         return found
+
+    def _try_creating(self, topics: Sequence[KafkaTopic], replication: int) -> list[dict[str, Any]]:
+        def request(client: KafkaAdminClient) -> list[dict[str, Any]]:
+            new = {
+                one.name: {
+                    "num_partitions": 1,
+                    "replication_factor": replication,
+                    "configs": dict(one.config),
+                }
+                for one in topics
+            }
+            results = client.create_topics(new, validate_only=True, raise_errors=False)["topics"]
+            for result in results:
+                if (error := errors.for_code(result["error_code"])).retriable:
+                    raise error(result.get("error_message"))
+            return sorted(results, key=lambda result: list(new).index(result["name"]))
+
+        return list(self._call(request)) if topics else []
 
     def await_leaders(self, names: Collection[str]) -> None:
         """Wait until all partitions answer: the metadata names a leader before that broker knows it."""
@@ -198,6 +238,16 @@ class TopicAdmin:
             self._call(request)
         return deleted
 
+    @contextmanager
+    def _librdkafka(self) -> Iterator[Metadata]:
+        """kafka-python cannot describe a cluster before Kafka 3.7."""
+        try:
+            yield Metadata(self.connection)
+        except KafkaException as error:
+            raise KafkaNotReadyError(
+                f"A request to Kafka at {self.connection} failed: {error.args[0].str()}"
+            ) from error
+
     def _call(self, request: Callable[[KafkaAdminClient], Any], seconds: float | None = None) -> Any:
         deadline = time.monotonic() + (RETRY_SECONDS if seconds is None else seconds)
         while True:
@@ -224,6 +274,14 @@ class TopicAdmin:
 def _is_transient(error: Exception) -> bool:
     # kafka-python raises RuntimeError during a controller election, and UnknownBrokerIdError without a leader.
     return isinstance(error, errors.RetriableError | errors.UnknownBrokerIdError | OSError | RuntimeError)
+
+
+def _settings_of(created: Mapping[str, Any]) -> dict[str, str]:
+    return {
+        name: entry["value"]
+        for name, entry in (created.get("configs") or {}).items()
+        if entry["value"] is not None
+    }
 
 
 def _state(topic: Mapping[str, Any], settings: Mapping[str, Mapping[str, Any]]) -> TopicState:

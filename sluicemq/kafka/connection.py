@@ -8,11 +8,14 @@ from pathlib import Path
 from typing import Any
 
 from sluicemq.kafka.errors import KafkaConfigError
-from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
+from sluicemq.kafka.security import Login, Tls
 
 CONFIG_VARIABLE = "SLUICEMQ_KAFKA_CONFIG"
 TIMEOUT_MS = 10_000
 """A frozen broker sends no reset. Clients leave it soon after Kafka has moved its partitions, which takes 9 s."""
+
+IDLE_MS = 180_000
+"""Load balancers forget an idle connection without a reset, Azure's after 4 minutes."""
 
 
 @dataclass(frozen=True)
@@ -24,13 +27,15 @@ class KafkaConnection:
     config_file: Path | None = None
     """The client properties it was loaded from; child processes get this path, never the secrets."""
     tls: Tls | None = field(default=None, repr=False)
-    login: PasswordLogin | OAuthLogin | None = field(default=None, repr=False)
+    login: Login | None = field(default=None, repr=False)
     compression: str | None = None
     """The producers' `compression.type`."""
     timeout_ms: int = TIMEOUT_MS
     """How long a broker may take to answer one request."""
     ignored: tuple[str, ...] = ()
     """Properties of the file that have no effect."""
+    idle_ms: int = IDLE_MS
+    """After which a client closes an unused connection."""
 
     @classmethod
     def load(cls, bootstrap: str | None, config_file: str | Path | None = None) -> KafkaConnection:

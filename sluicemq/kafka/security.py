@@ -44,3 +44,16 @@ class OAuthLogin:
     scope: str | None = None
     extensions: tuple[tuple[str, str], ...] = ()
     mechanism: str = "OAUTHBEARER"
+
+
+@dataclass(frozen=True)
+class AwsIamLogin:
+    """The IAM login of Amazon MSK. AWS's libraries find the credentials."""
+
+    mechanism: str = "AWS_MSK_IAM"
+    """Or OAUTHBEARER. It applies to Java; the Python clients have only that one."""
+    options: tuple[tuple[str, str], ...] = ()
+    """Of the login module, such as `awsRoleArn`. None is secret."""
+
+
+Login = PasswordLogin | OAuthLogin | AwsIamLogin

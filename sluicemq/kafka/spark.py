@@ -9,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from sluicemq.kafka.connection import Kafka, resolve
-from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Secret, Tls
+from sluicemq.kafka.security import AwsIamLogin, Login, PasswordLogin, Secret, Tls
 
 _SECURITY = "org.apache.kafka.common.security"
+_OAUTH_MODULE = f"{_SECURITY}.oauthbearer.OAuthBearerLoginModule"
+_AWS_IAM = "software.amazon.msk.auth.iam"
 
 
 def spark_options(kafka: Kafka) -> dict[str, str]:
@@ -42,20 +44,40 @@ def _tls_options(tls: Tls) -> dict[str, str]:
     return options
 
 
-def _login_options(login: PasswordLogin | OAuthLogin) -> dict[str, str]:
+def _login_options(login: Login) -> dict[str, str]:
+    if isinstance(login, AwsIamLogin):
+        return _aws_iam_options(login)
     if isinstance(login, PasswordLogin):
         module = "plain.PlainLoginModule" if login.mechanism == "PLAIN" else "scram.ScramLoginModule"
-        return {"sasl.jaas.config": _jaas(module, {"username": login.username, "password": login.password})}
+        return {
+            "sasl.jaas.config": _jaas(
+                f"{_SECURITY}.{module}", {"username": login.username, "password": login.password}
+            )
+        }
     credentials = {"clientId": login.client_id, "clientSecret": login.client_secret, "scope": login.scope}
     extensions = {f"extension_{name}": value for name, value in login.extensions}
     return {
-        "sasl.jaas.config": _jaas("oauthbearer.OAuthBearerLoginModule", {**credentials, **extensions}),
+        "sasl.jaas.config": _jaas(_OAUTH_MODULE, {**credentials, **extensions}),
         "sasl.login.callback.handler.class": f"{_SECURITY}.oauthbearer.OAuthBearerLoginCallbackHandler",
         "sasl.oauthbearer.token.endpoint.url": login.token_url,
+    }
+
+
+def _aws_iam_options(login: AwsIamLogin) -> dict[str, str]:
+    if login.mechanism == "AWS_MSK_IAM":
+        return {
+            "sasl.jaas.config": _jaas(f"{_AWS_IAM}.IAMLoginModule", dict(login.options)),
+            "sasl.client.callback.handler.class": f"{_AWS_IAM}.IAMClientCallbackHandler",
+        }
+    handler = f"{_AWS_IAM}.IAMOAuthBearerLoginCallbackHandler"
+    return {
+        "sasl.jaas.config": _jaas(_OAUTH_MODULE, dict(login.options)),
+        "sasl.login.callback.handler.class": handler,
+        "sasl.client.callback.handler.class": handler,
     }
 
 
 def _jaas(module: str, options: Mapping[str, str | None]) -> Secret:
     escapes = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r"})
     pairs = " ".join(f'{name}="{value.translate(escapes)}"' for name, value in options.items() if value)
-    return Secret(f"{_SECURITY}.{module} required {pairs};")
+    return Secret(f"{module} required {pairs};")

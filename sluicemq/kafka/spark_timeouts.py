@@ -33,17 +33,18 @@ def failover_options(kafka: Kafka) -> dict[str, str]:
         # A frozen broker cannot answer NOT_LEADER_OR_FOLLOWER, so only a refresh finds its successor. Each one holds
         # up the records on its connection for a round trip.
         "kafka.metadata.max.age.ms": "5000",
+        "kafka.connections.max.idle.ms": str(resolve(kafka).idle_ms),
     }
 
 
 def reading_options(kafka: Kafka) -> dict[str, str]:
     """`failover_options` for a source whose query starts now."""
-    measured = round_trip(kafka)
+    measured, connection = round_trip(kafka), resolve(kafka)
     # The driver's offset query waits this long for a frozen leader, and only Spark's retry finds the new one. That
     # retry makes a new client. Micro-batch tasks use the same timeout without a retry.
     seconds = max(_ELECTION_SECONDS, measured.patience(_OFFSET_ROUND_TRIPS))
     return failover_options(kafka) | {
         "kafka.default.api.timeout.ms": str(round(1_000 * seconds)),
-        # Closes the connection that a client has bootstrapped from, which otherwise stays for nine minutes.
-        "kafka.connections.max.idle.ms": str(max(10_000, resolve(kafka).timeout_ms)),
+        # Closes the connection that a client has bootstrapped from, which otherwise stays for minutes.
+        "kafka.connections.max.idle.ms": str(min(max(10_000, connection.timeout_ms), connection.idle_ms)),
     }

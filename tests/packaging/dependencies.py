@@ -10,15 +10,20 @@ from packaging.utils import canonicalize_name
 from admin.stack import wheel
 
 
-def dependencies(extras: set[str]) -> set[str]:
-    """The names of all that comes with the package and these extras."""
+def declared(extras: set[str]) -> list[str]:
+    """The requirements of the package and these extras."""
     settings = wheel.settings()
     texts = [
         settings["options"]["install_requires"],
         *(settings["options.extras_require"][extra] for extra in extras),
     ]
     lines = [line.strip() for text in texts for line in text.splitlines()]
-    waiting = [Requirement(line) for line in lines if line and not line.startswith("#")]
+    return [line for line in lines if line and not line.startswith("#")]
+
+
+def dependencies(extras: set[str]) -> set[str]:
+    """The names of all that comes with the package and these extras."""
+    waiting = list(map(Requirement, declared(extras)))
     found: set[str] = set()
     seen: set[str] = set()
     while waiting:

@@ -21,20 +21,17 @@ from coordinator.node_topics import node_topic
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
 from kafkaio import (
-    Kafka,
     Message,
-    TopicCollection,
     TopicPartition,
 )
-from kafkaio.clients import new_admin
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
+from kafkaio.metadata import Metadata
 from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import ShareFilter
 from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 
@@ -80,7 +77,7 @@ class GroupDispatcher(GroupRole[GroupPartition]):
     def load(self, takeover: Takeover) -> GroupPartition:
         number, committed = takeover.partition, takeover.committed
         begin = takeover.resume_offset(committed.offset, may_replay=True)
-        source = source_of(_topic_id(self._context.kafka, self._topic), self._share.group, number)
+        source = source_of(Metadata(self._context.kafka).raw_topic_id(self._topic), self._share.group, number)
         return GroupPartition(number, source, begin, _deduplication(committed.metadata), group=self._name)
 
     @override
@@ -161,12 +158,6 @@ def _take(partition: GroupPartition, records: Iterable[Message]) -> Iterator[Gro
         _, offset = position_of(record)
         if (message := partition.take(offset, record.value(), record_headers(record))) is not None:
             yield message
-
-
-def _topic_id(kafka: Kafka, topic: str) -> str:
-    admin = new_admin(kafka)  # it must outlive its answer
-    found = admin.describe_topics(TopicCollection([topic]), request_timeout=round_trip(kafka).patience())
-    return str(found[topic].result().topic_id)
 
 
 def _deduplication(metadata: str | None) -> GroupDeduplication:

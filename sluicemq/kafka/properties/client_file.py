@@ -16,6 +16,7 @@ from sluicemq.kafka.properties.sasl import read_login
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 _TIMEOUTS_MS = range(2_000, 300_001)  # above a fetch's wait, and within librdkafka's limit
+_SHORTEST_IDLE_MS, _LONGEST_IDLE_MS = 1_000, (1 << 31) - 1
 
 _LOSS = "acknowledged messages could be lost"
 _ORDER = "messages could be duplicated or reordered"
@@ -73,8 +74,17 @@ def _read(properties: Properties) -> dict[str, Any]:
         if not timeout.isdecimal() or int(timeout) not in _TIMEOUTS_MS:
             raise KafkaConfigError(f"socket.timeout.ms must be from {_TIMEOUTS_MS[0]} to {_TIMEOUTS_MS[-1]}")
         fields["timeout_ms"] = int(timeout)
+    if (idle := properties.take("connections.max.idle.ms")) is not None:
+        fields["idle_ms"] = _idle_ms(idle)
     fields["ignored"] = tuple(sorted({_printable(name) for name in properties.remaining}))
     return fields
+
+
+def _idle_ms(text: str) -> int:
+    """Java spells "never" as -1, and librdkafka as 0."""
+    if not re.fullmatch(r"-?[0-9]{1,19}", text):
+        raise KafkaConfigError("connections.max.idle.ms must be a whole number")
+    return _LONGEST_IDLE_MS if int(text) <= 0 else min(max(int(text), _SHORTEST_IDLE_MS), _LONGEST_IDLE_MS)
 
 
 def _read_security(properties: Properties) -> dict[str, Any]:

@@ -6,18 +6,28 @@ import re
 
 from sluicemq.kafka.errors import KafkaConfigError
 from sluicemq.kafka.properties.parsing import Properties
-from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Secret
+from sluicemq.kafka.security import AwsIamLogin, Login, OAuthLogin, PasswordLogin, Secret
 
-_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
+_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "AWS_MSK_IAM")
 _OPTION = r"""([\w.$-]+)\s*=\s*("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^\s"';]++)"""
 _JAAS = re.compile(
     rf"[\w.$]+\s+(?i:required|requisite|sufficient|optional)(?P<options>(?:\s*{_OPTION})+)\s*;?"
 )
 _EMPTY_JAAS = re.compile(r"[\w.$]+\s+\w+\s*;")
 _OAUTH = "sasl.oauthbearer."
+_HANDLERS = ("sasl.login.callback.handler.class", "sasl.client.callback.handler.class")
+_AWS_OPTIONS = (
+    "awsProfileName",
+    "awsRoleArn",
+    "awsRoleSessionName",
+    "awsStsRegion",
+    "awsDebugCreds",
+    "awsMaxRetries",
+    "awsMaxBackOffTimeMs",
+)
 
 
-def read_login(properties: Properties) -> PasswordLogin | OAuthLogin:
+def read_login(properties: Properties) -> Login:
     """Take the SASL properties.
 
     Raises:
@@ -27,6 +37,9 @@ def read_login(properties: Properties) -> PasswordLogin | OAuthLogin:
     if mechanism is None:
         raise KafkaConfigError(f"sasl.mechanism is missing; set it to one of {', '.join(_MECHANISMS)}")
     jaas = _jaas_options(properties.take("sasl.jaas.config"))
+    has_aws_handler = any("software.amazon.msk" in properties.remaining.get(name, "") for name in _HANDLERS)
+    if mechanism == "AWS_MSK_IAM" or (mechanism == "OAUTHBEARER" and has_aws_handler):
+        return _read_aws_iam(properties, mechanism, jaas)
     if mechanism == "OAUTHBEARER":
         return _read_oauth(properties, jaas)
     username = properties.take("sasl.username") or jaas.get("username")
@@ -36,6 +49,17 @@ def read_login(properties: Properties) -> PasswordLogin | OAuthLogin:
             f"{mechanism} needs a username and a password; set sasl.jaas.config, or sasl.username and sasl.password"
         )
     return PasswordLogin(mechanism, username, Secret(password))
+
+
+def _read_aws_iam(properties: Properties, mechanism: str, jaas: dict[str, str]) -> AwsIamLogin:
+    for name in _HANDLERS:
+        properties.take(name)
+    if not jaas.keys() <= set(_AWS_OPTIONS) or {"awsProfileName", "awsRoleArn"} <= jaas.keys():
+        raise KafkaConfigError(
+            f"the IAM login supports only {', '.join(_AWS_OPTIONS)} in sasl.jaas.config, and not both of the first "
+            "two; put anything else into an AWS profile"
+        )
+    return AwsIamLogin(mechanism, tuple(jaas.items()))
 
 
 def _read_oauth(properties: Properties, jaas: dict[str, str]) -> OAuthLogin:

@@ -16,6 +16,8 @@ import pytest
 
 from admin.stack.submission import Job
 from contracts.sizing import heap_for_devices
+from kafkaio import KafkaConnection
+from sluicemq.kafka.spark import spark_options
 
 
 @pytest.fixture(autouse=True)
@@ -120,6 +122,31 @@ def test_a_spark_home_of_another_version_is_rejected(sluicemq, tmp_path, monkeyp
     (tmp_path / "jars" / "spark-core_2.12-3.5.1.jar").touch()
     monkeypatch.setenv("SPARK_HOME", str(tmp_path))
     assert "does not contain Spark" in sluicemq.fails("submit router --print", status=2)
+
+
+@pytest.mark.parametrize(("version", "is_tested"), [("4.2.1", True), ("4.2.7-vendor-1", False)])
+def test_a_patch_release_of_spark_gets_its_own_connector(sluicemq, tmp_path, monkeypatch, version, is_tested):
+    (tmp_path / "jars").mkdir()
+    (tmp_path / "jars" / f"spark-core_2.13-{version}.jar").touch()
+    monkeypatch.setenv("SPARK_HOME", str(tmp_path))
+    monkeypatch.setattr(
+        "admin.stack.submission.connector_jars", lambda spark: [tmp_path / f"connector-{spark}.jar"]
+    )
+    result = sluicemq.works("submit router --print")
+    assert f"connector-{version[:5]}.jar" in result.out
+    assert ("should work" not in result.err) == is_tested
+
+
+def test_an_iam_login_adds_its_jars(sluicemq, tmp_path, monkeypatch):
+    (file := tmp_path / "client.properties").write_text(
+        "security.protocol=SASL_SSL\nsasl.mechanism=AWS_MSK_IAM\n"
+        'sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required awsProfileName="plant";\n'
+        "sasl.client.callback.handler.class=software.amazon.msk.auth.iam.IAMClientCallbackHandler\n"
+    )
+    monkeypatch.setattr("admin.stack.submission.login_jars", lambda kafka: [tmp_path / kafka.login.mechanism])
+    assert "AWS_MSK_IAM" in sluicemq.works(f"submit router --print --kafka-config {file}").out
+    options = spark_options(KafkaConnection.load("kafka:9098", file))
+    assert {f"{name[6:]}={value}" for name, value in options.items()} >= set(file.read_text().splitlines())
 
 
 def test_missing_pandas_is_reported_before_the_job_starts(sluicemq, monkeypatch):
