@@ -27,8 +27,8 @@ from tests.telemetry.scraping import served
 
 pytestmark = pytest.mark.integration
 
-ALERTS = DOCS / "deploy" / "prometheus" / "alerts.yaml"
-DASHBOARD = DOCS / "deploy" / "grafana" / "sluicemq.json"
+ALERTS = DOCS.parent / "deploy" / "prometheus" / "alerts.yaml"
+DASHBOARD = DOCS.parent / "deploy" / "grafana" / "sluicemq.json"
 FOREIGN = {"up", "process_cpu_seconds_total", "process_resident_memory_bytes"}
 """Metrics from Prometheus itself and from prometheus_client's process collector."""
 

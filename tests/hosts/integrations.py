@@ -41,7 +41,7 @@ ThreadingHTTPServer(("services", 8080), Accept).serve_forever()
 def integration_targets():
     """Install the file and provide its targets. Afterwards, stop the units and forget their integrations."""
     for unit in INTEGRATION_UNITS:
-        unit.host.write("docs/deploy/integrations/integrations.toml", _FILE)
+        unit.host.write("deploy/integrations/integrations.toml", _FILE)
         follow("Integrations", unit.host)
     admin = AdminClient(kafka.CLIENT)
     if "copied" not in admin.list_topics(timeout=30).topics:

@@ -35,7 +35,7 @@ def add_secured_listener(host, password):
     """Edit the host's copy of the brokers' settings, before the recipe installs it."""
     certificates.issue(host)
     host.sh("cat tls.key tls.crt > /etc/kafka.pem")
-    host.sh("cat >> docs/deploy/kafka/server.properties", input=_BROKER.format(password=password))
+    host.sh("cat >> deploy/kafka/server.properties", input=_BROKER.format(password=password))
 
 
 def use_secured_listener(host, password):

@@ -22,7 +22,7 @@ def critical_alerts(state="firing"):
 
 def dashboard_queries():
     """The expression of every panel, with values for Grafana's variables."""
-    panels = json.loads((SOURCE / "docs/deploy/grafana/sluicemq.json").read_text())["panels"]
+    panels = json.loads((SOURCE / "deploy/grafana/sluicemq.json").read_text())["panels"]
     panels += [inner for row in panels for inner in row.get("panels", ())]
     expressions = (target["expr"] for panel in panels for target in panel.get("targets", ()))
     return [one.replace("$__rate_interval", "1m").replace("$instance", ".*") for one in expressions]

@@ -54,7 +54,7 @@ def set_up_kafka():
 def prepare(host):
     """Boot a host, and give it the current release with the recipe's settings."""
     host.boot()
-    host.sh(f"cp -r /opt/{CURRENT}/docs .")
+    host.sh(f"cp -r /opt/{CURRENT}/deploy .")
     follow("Settings", host)
     select_release(host, CURRENT)
 
@@ -62,7 +62,7 @@ def prepare(host):
 def select_release(host, release):
     """Point /opt/sluicemq at a release, and install its units. Nothing is restarted."""
     host.sh(f"ln -sfn {release} /opt/sluicemq")
-    host.sh("rm -r docs/deploy/systemd; cp -r /opt/sluicemq/docs/deploy/systemd docs/deploy/")
+    host.sh("rm -r deploy/systemd; cp -r /opt/sluicemq/deploy/systemd deploy/")
     follow("Units", host)
 
 

@@ -16,18 +16,16 @@ from tests.upgrade.release import LATEST
 
 OPT = CACHE / "opt"
 CURRENT, PREVIOUS = "sluicemq-current", f"sluicemq-{LATEST}"
-"""Folders of `OPT`. Each also has its release's docs/deploy."""
+"""Folders of `OPT`. Each also has its release's deploy folder."""
 PYTHON = "/usr/bin/python3.11"
 """The hosts' Python. This machine's installs for them, because they reach no package index."""
-
-_SCRIPT = "docs/deploy/install.sh"
 
 
 def install_current():
     """Install the working tree. The dependencies stay for as long as their description is the same."""
     setup = settings()
     inputs = [setup["options"]["install_requires"], *setup["options.extras_require"].values()]
-    inputs += [DESCRIPTION.read_text(), (SOURCE / _SCRIPT).read_text()]
+    inputs += [DESCRIPTION.read_text(), (SOURCE / "deploy/install.sh").read_text()]
     key = hashlib.sha256("".join(inputs).encode()).hexdigest()
     with tempfile.TemporaryDirectory() as folder:
         wheel = build_wheel(Path(folder))
@@ -40,7 +38,7 @@ def install_current():
 
 def install_previous():
     """Install the previous release from git history, once."""
-    if (OPT / PREVIOUS / LATEST).exists():
+    if all((OPT / PREVIOUS / name).exists() for name in (LATEST, "deploy")):
         return
     with tempfile.TemporaryDirectory() as folder:
         run("git", "-C", SOURCE, "archive", "--output", f"{folder}/source.tar", LATEST)
@@ -53,7 +51,7 @@ def install_previous():
 def _install(source, wheel, release, key):
     shutil.rmtree(OPT / release, ignore_errors=True)
     variables = f"PYTHON={PYTHON}", f"SLUICEMQ_HOME={home()}"
-    _with_opt(*variables, "sh", source / _SCRIPT, f"/opt/{release}", wheel, "spark,postgresql,admin")
+    _with_opt(*variables, "sh", _deployment_files(source) / "install.sh", f"/opt/{release}", wheel, "spark,postgresql,admin")
     _copy_deployment_files(source, release)
     (OPT / release / key).touch()
 
@@ -67,9 +65,14 @@ def _is_installed(wheel):
     return all(one in installed for one in hashes)
 
 
+def _deployment_files(source):
+    """Releases up to 0.3.0 have them in `docs`."""
+    return source / ("deploy" if (source / "deploy").exists() else "docs/deploy")
+
+
 def _copy_deployment_files(source, release):
-    shutil.rmtree(OPT / release / "docs", ignore_errors=True)
-    shutil.copytree(source / "docs/deploy", OPT / release / "docs/deploy")
+    shutil.rmtree(OPT / release / "deploy", ignore_errors=True)
+    shutil.copytree(_deployment_files(source), OPT / release / "deploy")
 
 
 def _with_opt(*command):

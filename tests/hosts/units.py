@@ -13,7 +13,7 @@ from tests.hosts.recipe import ALL_HOSTS, H1, H2, H3
 
 PORTS = {
     file.stem.removeprefix("sluicemq-"): int(port)
-    for file in (SOURCE / "docs/deploy/systemd").glob("*[!@].service")
+    for file in (SOURCE / "deploy/systemd").glob("*[!@].service")
     for port in re.findall(r"METRICS_LISTEN=.*:(\d+)", file.read_text())
 }
 """By name, the metrics port of every unit that keeps running, except for templates."""

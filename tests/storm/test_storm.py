@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 # The devices cost several times their patience in CPU alone, and retry at once. A gateway that starts every CONNECT
 # then serves only clients that have left, on a much faster machine too.
 STORM = Storm("storm", devices=5_000, limit=300, retries=Retries(patience=2.5, pause=(0.2, 1.0)))
-BALANCER_CHECK = re.search(r"httpchk GET (\S+)", (ROOT / "docs/deploy/haproxy.cfg").read_text())[1]
+BALANCER_CHECK = re.search(r"httpchk GET (\S+)", (ROOT / "deploy/haproxy.cfg").read_text())[1]
 
 
 def watch(metrics_url, is_over):

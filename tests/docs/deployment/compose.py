@@ -8,8 +8,9 @@ from pathlib import Path
 
 from tests.docs.deployment.product import DEPLOY
 
-ROOT = DEPLOY.parents[1]
-FILE = DEPLOY / "compose.yaml"
+ROOT = DEPLOY.parent
+FOLDER = DEPLOY / "compose"
+FILE = FOLDER / "compose.yaml"
 SECRETS = {"POSTGRES_PASSWORD": "p0", "VALKEY_PASSWORD": "v0"}
 
 
@@ -21,9 +22,9 @@ def compose(*arguments: str, file: Path = FILE, **variables: str) -> subprocess.
     )
 
 
-def read_project():
+def read_project(file=FILE):
     """compose.yaml with all profiles, in canonical form."""
-    done = compose("--profile", "*", "config", "--format", "json", **SECRETS)
+    done = compose("--profile", "*", "config", "--format", "json", file=file, **SECRETS)
     assert done.returncode == 0, done.stderr
     assert "warning" not in done.stderr.lower()
     return json.loads(done.stdout)

@@ -33,7 +33,7 @@ from sinks.integrations import job as integrations
 from sinks.messages import job as messages
 from telemetry.settings import FORMAT_VARIABLE, LEVEL_VARIABLE, LISTEN_VARIABLE
 
-DEPLOY = Path(__file__).parents[3] / "docs" / "deploy"
+DEPLOY = Path(__file__).parents[3] / "deploy"
 INTEGRATIONS_FILE = DEPLOY / "integrations" / "integrations.toml"
 
 JOBS: dict[str, Callable[[Sequence[str]], Any]] = {

@@ -1,4 +1,4 @@
-"""docs/deploy/compose.yaml, parsed by Compose and checked against the product."""
+"""deploy/compose/compose.yaml, parsed by Compose and checked against the product."""
 
 from __future__ import annotations
 
@@ -9,10 +9,9 @@ from typing import Any
 import pytest
 
 from contracts.kafka_topics import KafkaTopics
-from tests.docs.deployment.compose import ROOT, SECRETS, compose, read_project
+from tests.docs.deployment.compose import FOLDER, ROOT, SECRETS, compose, read_project
 from tests.docs.deployment.dockerfiles import IMAGES, read_image
 from tests.docs.deployment.product import (
-    DEPLOY,
     INTEGRATIONS_FILE,
     JOB_SERVICES,
     admin_port,
@@ -23,7 +22,7 @@ from tests.docs.deployment.product import (
 
 pytestmark = pytest.mark.system
 
-EXAMPLE = DEPLOY / "compose.env.example"
+EXAMPLE = FOLDER / "compose.env.example"
 OURS = {
     "gw1": "gateway",
     "gw2": "gateway",
@@ -40,6 +39,10 @@ def services() -> dict[str, Any]:
     return read_project()["services"]
 
 
+def test_the_released_path_gives_the_same_project():
+    assert read_project(ROOT / "docs/deploy/compose.yaml") == read_project()
+
+
 def test_passwords_are_required() -> None:
     done = compose("config", "--quiet")
     assert done.returncode != 0
@@ -50,7 +53,7 @@ def test_the_example_lists_every_variable() -> None:
     named = {line.partition("=")[0] for line in EXAMPLE.read_text().splitlines() if line and line[0] != "#"}
     asked = compose("--profile", "*", "config", "--variables", "--format", "json", **SECRETS)
     assert named == json.loads(asked.stdout).keys()
-    assert f"/{(DEPLOY / '.env').relative_to(ROOT)}" in (ROOT / ".gitignore").read_text().splitlines()
+    assert f"/{(FOLDER / '.env').relative_to(ROOT)}" in (ROOT / ".gitignore").read_text().splitlines()
 
 
 @pytest.mark.parametrize("name", OURS)
@@ -137,7 +140,7 @@ def test_edge_command_and_environment_are_valid(monkeypatch):
         "KAFKA_SERVERS": "k:1",
         "JWKS_URL": "https://localhost/k",
     }
-    done = compose("config", "--format", "json", file=DEPLOY / "compose.edge.yaml", **site)
+    done = compose("config", "--format", "json", file=FOLDER / "compose.edge.yaml", **site)
     assert done.returncode == 0, done.stderr
     edge = json.loads(done.stdout)["services"]["edge"]
     assert check_command(["sluicemq", *edge["command"]], edge["environment"], monkeypatch)["role"] == "edge"

@@ -1,4 +1,4 @@
-"""The Dockerfiles in docs/deploy/images copy existing files and run valid commands."""
+"""The Dockerfiles in deploy/images copy existing files and run valid commands."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_image_copies_the_wheel_sources(name: str) -> None:
         if instruction == "COPY" and "--from" not in rest
         for source in rest.split()[:-1]
     }
-    assert copied == {*wheel.packages(), *wheel.DESCRIPTION, "docs/deploy/install.sh"}
+    assert copied == {*wheel.packages(), *wheel.DESCRIPTION, "deploy/install.sh"}
     assert all((ROOT / source).exists() for source in copied)
 
 

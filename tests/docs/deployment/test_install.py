@@ -1,4 +1,4 @@
-"""docs/deploy/install.sh, run offline in a new folder, installs what the images and units start."""
+"""deploy/install.sh, run offline in a new folder, installs what the images and units start."""
 
 from __future__ import annotations
 

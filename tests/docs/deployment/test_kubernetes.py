@@ -1,4 +1,4 @@
-"""The manifests in docs/deploy/kubernetes are valid for Kubernetes and for the product."""
+"""The manifests in deploy/kubernetes are valid for Kubernetes and for the product."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The units in docs/deploy/systemd are valid and hardened, and run valid commands."""
+"""The units in deploy/systemd are valid and hardened, and run valid commands."""
 
 from __future__ import annotations
 

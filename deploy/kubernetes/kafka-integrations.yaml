@@ -1,6 +1,6 @@
 # Optional: the Spark job for to_kafka and from_kafka, as a driver without executors. After the kustomization:
-#   kubectl -n sluicemq create secret generic integrations --from-file=docs/deploy/integrations
-#   kubectl apply -f docs/deploy/kubernetes/kafka-integrations.yaml
+#   kubectl -n sluicemq create secret generic integrations --from-file=deploy/integrations
+#   kubectl apply -f deploy/kubernetes/kafka-integrations.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

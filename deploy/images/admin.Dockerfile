@@ -1,5 +1,5 @@
 # The admin server and the command line. From the root of the clone:
-#   docker build -f docs/deploy/images/admin.Dockerfile -t sluicemq-admin:0.3.0 .
+#   docker build -f deploy/images/admin.Dockerfile -t sluicemq-admin:0.3.0 .
 ARG PYTHON=python:3.12.12-slim-bookworm
 
 FROM ${PYTHON} AS build
@@ -18,7 +18,7 @@ COPY kafkaio/ kafkaio/
 COPY telemetry/ telemetry/
 COPY admin/ admin/
 COPY bench/ bench/
-COPY docs/deploy/install.sh ./
+COPY deploy/install.sh ./
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
     && sh install.sh /opt/sluicemq /dist/*.whl admin,postgresql
 

@@ -1,5 +1,5 @@
 # The image of a gateway, without Spark and Java. From the root of the clone:
-#   docker build -f docs/deploy/images/gateway.Dockerfile -t sluicemq-gateway:0.3.0 .
+#   docker build -f deploy/images/gateway.Dockerfile -t sluicemq-gateway:0.3.0 .
 # To pin the base image: --build-arg PYTHON=python@sha256:…
 ARG PYTHON=python:3.12.12-slim-bookworm
 
@@ -19,7 +19,7 @@ COPY kafkaio/ kafkaio/
 COPY telemetry/ telemetry/
 COPY admin/ admin/
 COPY bench/ bench/
-COPY docs/deploy/install.sh ./
+COPY deploy/install.sh ./
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
     && sh install.sh /opt/sluicemq /dist/*.whl postgresql
 

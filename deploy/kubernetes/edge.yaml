@@ -2,7 +2,7 @@
 # The pod name, site1-0, is the node id: rename the StatefulSet for each site.
 #   kubectl create namespace sluicemq
 #   kubectl -n sluicemq create secret tls mqtt-certificate --cert tls.crt --key tls.key
-#   kubectl apply -f docs/deploy/kubernetes/edge.yaml
+#   kubectl apply -f deploy/kubernetes/edge.yaml
 # Offline, cached keys last SLUICEMQ_AUTH_JWT_JWKS_MAX_STALE and no restart: serve the key set at the site.
 apiVersion: v1
 kind: Secret

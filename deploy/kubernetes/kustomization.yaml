@@ -1,5 +1,5 @@
 # Everything except Kafka, Redis or Valkey, and PostgreSQL:
-#   kubectl apply --kustomize docs/deploy/kubernetes
+#   kubectl apply --kustomize deploy/kubernetes
 # Use it as the base of an overlay to change addresses, images and replicas.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

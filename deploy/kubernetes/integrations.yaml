@@ -1,6 +1,6 @@
 # Optional: two workers for bridges and webhooks. For each integration, one is active. After the kustomization:
-#   kubectl -n sluicemq create secret generic integrations --from-file=docs/deploy/integrations
-#   kubectl apply -f docs/deploy/kubernetes/integrations.yaml
+#   kubectl -n sluicemq create secret generic integrations --from-file=deploy/integrations
+#   kubectl apply -f deploy/kubernetes/integrations.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -1,5 +1,5 @@
 # The image of the router and of the sinks: drivers, and on Kubernetes their executors. From the root of the clone:
-#   docker build -f docs/deploy/images/spark.Dockerfile -t sluicemq-spark:0.3.0 .
+#   docker build -f deploy/images/spark.Dockerfile -t sluicemq-spark:0.3.0 .
 # --build-arg DELTA=delta adds the Delta Lake jars.
 ARG PYTHON=python:3.12.12-slim-bookworm
 ARG SPARK=apache/spark:4.2.0
@@ -30,7 +30,7 @@ COPY kafkaio/ kafkaio/
 COPY telemetry/ telemetry/
 COPY admin/ admin/
 COPY bench/ bench/
-COPY docs/deploy/install.sh ./
+COPY deploy/install.sh ./
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
     && sh install.sh /opt/sluicemq /dist/*.whl spark,postgresql ${DELTA:+"${DELTA}"}
 

@@ -1,5 +1,5 @@
 # Optional coordinators without MQTT listeners. The pod name is the node id. After the kustomization:
-#   kubectl apply -f docs/deploy/kubernetes/coordinators.yaml
+#   kubectl apply -f deploy/kubernetes/coordinators.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
