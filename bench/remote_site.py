@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from admin.demo.client import Client, ConnectionLostError, OnMessage
 from admin.stack.gateway import MqttAddress
 from bench.relay import KafkaRelay
+from edge.client import Client, ConnectionLostError, OnMessage
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
 

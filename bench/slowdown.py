@@ -11,8 +11,8 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from admin.demo.client import Client, ConnectionLostError, OnMessage
 from admin.stack.gateway import MqttAddress
+from edge.client import Client, ConnectionLostError, OnMessage
 from edge.mqtt.packets import Connect, Publish, Subscription, Will
 
 KINDS = ("clean", "persistent", "shared")

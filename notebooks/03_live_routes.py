@@ -24,9 +24,9 @@ import os
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
-from admin.demo.client import Client
 from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import decode_route
+from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
 from kafkaio import KafkaConnection
 from sluicemq.kafka.spark import spark_options

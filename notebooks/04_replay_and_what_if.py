@@ -24,7 +24,7 @@ import os
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
-from admin.demo.client import Client
+from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])

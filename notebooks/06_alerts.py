@@ -28,8 +28,8 @@ import pandas as pd
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
-from admin.demo.client import Client
 from admin.demo.readings import first_readings
+from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])

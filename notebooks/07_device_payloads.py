@@ -29,8 +29,8 @@ import matplotlib.pyplot as plt
 from pyspark.sql import DataFrame
 
 import sluicemq.spark as mqtt
-from admin.demo.client import Client
 from bench.devices import TASMOTA_ZONE, mixed_messages
+from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])

@@ -19,12 +19,12 @@ from pathlib import Path
 
 from playwright.sync_api import Page
 
-from admin.demo.client import Client
 from admin.demo.readings import AVAILABLE, first_readings
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress
 from admin.stack.supervisor import Part
 from bench.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_ready
+from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
 from identity.credentials import BasicCredentials
 from identity.database import open_database

@@ -9,12 +9,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.roaming import PublishCounter, RoamingClient, Stage
 from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause
 from admin.stack.gateway import MqttAddress
 from contracts.state_record import percentile
+from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.formats.topics import matches

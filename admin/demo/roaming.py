@@ -8,8 +8,8 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from admin.demo.client import Client, ConnectionLostError, OnMessage, new_session
 from admin.stack.gateway import MqttAddress
+from edge.client import Client, ConnectionLostError, OnMessage, new_session
 from edge.mqtt.packets import Connect, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion

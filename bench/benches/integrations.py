@@ -10,7 +10,6 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from admin.demo.client import Client
 from admin.stack.integrations import SECONDS_TO_START, STARTED, WORKER
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
@@ -22,6 +21,7 @@ from bench.load.process import Measured, run
 from bench.load.webhooks import WebhookLoad
 from bench.processes import resident_bytes
 from bench.statistics import median
+from edge.client import Client
 from edge.mqtt.packets import Connect
 
 _APPLICATION, _BRIDGE, _WEBHOOK = "one APPLICATION", "bridge to Mosquitto", "webhook, batches of 500"

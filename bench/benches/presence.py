@@ -9,7 +9,6 @@ from dataclasses import replace
 
 import uvloop
 
-from admin.demo.client import Client
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, at_least
@@ -18,6 +17,7 @@ from bench.load.visits import VisitsLoad
 from bench.stacks import PARTITIONS, extra_gateways
 from bench.statistics import median
 from bench.turns import cpu, rate
+from edge.client import Client
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.formats.system_topics import PRESENCE

@@ -9,7 +9,6 @@ from functools import partial
 from pathlib import Path
 
 from admin.backup.folder import SESSIONS
-from admin.demo.client import Client
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress
 from admin.stack.kafka import running_kafka
@@ -22,6 +21,7 @@ from bench.chaos.verdict.backup import check_backup
 from bench.chaos.verdict.receivers import Evidence
 from bench.chaos.verdict.subscriptions import share_members
 from bench.relay import KafkaRelay
+from edge.client import Client
 from edge.mqtt.packets import Subscription
 from kafkaio import KafkaConnection
 

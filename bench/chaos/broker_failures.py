@@ -10,7 +10,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from admin.demo.client import Client
 from bench.chaos.deployment import Deployment
 from bench.chaos.faults import KILL, STOP, TERMINATE, Fault, Injection
 from bench.chaos.history import CLOSED, KAFKA, NEVER, Failure
@@ -20,6 +19,7 @@ from bench.chaos.run import Chaos, Outcome
 from bench.chaos.timeline import Timeline
 from bench.chaos.verdict import Guarantee
 from bench.secured_kafka import BROKERS, SecuredKafka
+from edge.client import Client
 from edge.mqtt.packets import Connect
 
 BrokerFault = tuple[int, str, float]

@@ -9,7 +9,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from admin.demo.client import Client, ConnectionLostError, new_session
 from bench.chaos.context import RunContext, until
 from bench.chaos.history import (
     ABANDONED,
@@ -23,6 +22,7 @@ from bench.chaos.history import (
     Session,
 )
 from bench.chaos.plan import V5, WILLS, ClientPlan
+from edge.client import Client, ConnectionLostError, new_session
 from edge.mqtt.packets import Connect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 

@@ -8,12 +8,12 @@ from functools import partial
 
 import msgspec
 
-from admin.demo.client import Client, ConnectionLostError
 from bench.chaos.context import RunContext
 from bench.chaos.history import NEVER, Change, Message, PresenceArrival
 from bench.chaos.plan import PresencePlan, PublisherPlan, SubscriberPlan
 from bench.chaos.roamer import Roamer
 from contracts.presence_record import PresenceChange, topic_of
+from edge.client import Client, ConnectionLostError
 from edge.mqtt.inflight import Delivery
 from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.reason_codes import FAILURE, ReasonCode

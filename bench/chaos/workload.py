@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from admin.demo.client import ConnectionLostError
 from admin.errors import AdminError
 from bench.chaos.context import RunContext, StuckError, until
 from bench.chaos.plan import ClientPlan, PresencePlan, PublisherPlan, SubscriberPlan, client_plans
 from bench.chaos.roamer import Roamer
 from bench.chaos.traffic import PresenceSubscriber, Publisher, Subscriber
 from bench.chaos.verdict import judge
+from edge.client import ConnectionLostError
 from edge.mqtt.errors import LocalProtocolError
 
 _PING_SECONDS = 20.0

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from admin.demo.client import Client, ConnectionLostError
+from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion

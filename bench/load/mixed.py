@@ -10,8 +10,8 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
-from admin.demo.client import Client, ConnectionLostError, new_session
 from bench.load.churn import answer
+from edge.client import Client, ConnectionLostError, new_session
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
 

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from admin.cluster.cluster import ClusterSettings, open_cluster
-from admin.demo.client import ConnectionLostError
 from admin.stack.gateway import LISTENING, MqttAddress, gateway_part
 from admin.stack.ports import free_ports
 from contracts import quotas
+from edge.client import ConnectionLostError
 from edge.mqtt.packets import Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode

@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 
 from kafka.partitioner.default import murmur2
 
-from admin.demo.client import Client
 from admin.stack.gateway import MqttAddress
+from edge.client import Client
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion

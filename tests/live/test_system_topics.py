@@ -9,7 +9,6 @@ from collections.abc import Callable
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from admin.demo.client import ConnectionLostError
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from contracts import historical_record, state_record
@@ -18,6 +17,7 @@ from contracts.historical_record import HistoricalRecord
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import RULES_KEY_PREFIX
 from contracts.state_record import GatewayState, RouterState
+from edge.client import ConnectionLostError
 from edge.mqtt.packets import Publish, Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from unittest.mock import AsyncMock
 
-from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.replay import Outcome, Subscriber, _connect, deliveries_of
 from admin.demo.verdict import SubscriptionResult
 from admin.stack.gateway import MqttAddress
+from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Publish
 
 

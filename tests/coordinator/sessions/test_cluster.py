@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, Message, TopicPartition
 
-from admin.demo.client import Client, ConnectionLostError
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from bench.relay import KafkaRelay
@@ -23,6 +22,7 @@ from contracts.will_record import Will as WillRecord
 from contracts.will_record import will_header
 from coordinator.logs import report
 from coordinator.sessions.will_publications import WillPublications
+from edge.client import Client, ConnectionLostError
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Connect, Subscription, Will

@@ -5,10 +5,10 @@ import threading
 
 import pytest
 
-from admin.demo.client import Client, new_session
 from bench.relay import KafkaRelay, _ClientSocket
 from contracts.link.port import Log
 from coordinator.sessions.membership import AbsenceTracker
+from edge.client import Client, new_session
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.protocol import ProtocolVersion
 from tests.coordinator.publishing.test_batch_publisher import records

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from admin.demo.client import ConnectionLostError
 from admin.stack.gateway import MqttAddress
+from edge.client import ConnectionLostError
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet

@@ -4,9 +4,9 @@ import socket
 
 import pytest
 
-from admin.demo.client import ConnectionLostError
 from admin.stack.gateway import MqttAddress
 from configuration.errors import ConfigurationError
+from edge.client import ConnectionLostError
 from edge.gateway.access.access import load_providers
 from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from admin.demo.client import ConnectionLostError
+from edge.client import ConnectionLostError
 from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion

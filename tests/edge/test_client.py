@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from admin.demo.client import Client, new_session
 from admin.stack.ports import LOOPBACK
 from bench.certificates import write_certificates
+from edge.client import Client, new_session
 from edge.mqtt.packets import ConnAck, Connect, Disconnect, PubAck, Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
