@@ -93,12 +93,12 @@ class PendingReturn:
     """
 
     connection: str
-    """The one that has declined them, or the last of an ended session."""
+    """The connection that has declined the messages, or the last connection of an ended session."""
     client_type: str
     progress: Progress
-    """It concerns the groups' messages that this leaves unfinished …"""
+    """The share groups' messages that this progress leaves unfinished are returned."""
     end: int | None = None
-    """… before this offset; None for all."""
+    """Only messages before this offset are returned. None returns the whole queue."""
     sent: tuple[int, ...] = ()
     is_sent_unknown: bool = False
     """As in `SessionRecord`."""

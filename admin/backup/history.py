@@ -7,15 +7,15 @@ changes up to 0, and gives a message from before the last n of them the version 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 
 from admin.backup.entries import Headers
 from contracts.persisted_record import Message
-from contracts.publish_record import ROUTES_VERSION, is_older_version, routes_version, routes_version_header
-from contracts.routed_record import includes
+from contracts.publish_record import ROUTES_VERSION, routes_version, routes_version_header
 from contracts.session_event import StoredChange, StoredHistory, Subscription
 from contracts.shared_record import is_group
+from contracts.subscription_versions import MessageOrigin, is_queued_by, possible_versions
 from sluicemq.formats.topics import candidate_keys, shape_of
 
 
@@ -36,44 +36,59 @@ def with_version(headers: Headers, later_changes: int) -> Headers:
     return [*others, routes_version_header({0: -later_changes})]
 
 
+@dataclass(frozen=True, slots=True)
+class _CountedChange:
+    """A change's bounds, and how many changes a gateway has undone once it has undone this one."""
+
+    start: tuple[int, ...]
+    end: tuple[int, ...] | None
+    routes_version: tuple[int, ...]
+    count: int
+
+
 class Changes:
-    """One session's changes by filter. It judges a message as the gateway's `SubscriptionHistory` does."""
+    """One session's changes by filter."""
 
     def __init__(self, history: StoredHistory, current: Mapping[str, Subscription]) -> None:
-        self._changes, self._taken, self._current = history.changes, set(history.taken), current
+        self._current = current
+        self._taken_by_downlink = {
+            (partition, offset) for by_log, partition, offset in history.taken if not by_log
+        }
+        self._changes: dict[int, _CountedChange] = {}
         self._before: defaultdict[str, dict[int, Subscription | None]] = defaultdict(dict)
         """By filter, its version before the last n changes."""
         for count, change in enumerate(reversed(history.changes), 1):
+            self._changes[count] = _CountedChange(change.start, change.end, change.routes_version, count)
             for filter in change.added:
                 self._before[filter][count] = None
-            for one in change.before:
-                self._before[one.filter][count] = one
-        filters = (one for one in (*current, *self._before) if not is_group(one))
+            for subscription in change.before:
+                self._before[subscription.filter][count] = subscription
+        filters = (filter for filter in (*current, *self._before) if not is_group(filter))
         self._shapes = {shape for shape in map(shape_of, filters) if shape is not None}
 
     def count_later(self, message: Message) -> int | None:
         """How many changes a gateway undoes to send a queued message; None if it would not send it."""
-        position, read = (message.source_partition, message.source_offset), routes_version(message.headers)
-        if (False, *position) in self._taken:
-            return None  # the downlink has delivered it
-        version = {one: self._current.get(one) for one in candidate_keys(message.topic, self._shapes)}
-        earlier = {one: self._before[one] for one in version if one in self._before}
+        if (message.source_partition, message.source_offset) in self._taken_by_downlink:
+            return None
+        origin = MessageOrigin(
+            message.source_partition, message.source_offset, routes_version(message.headers)
+        )
+        filters = list(candidate_keys(message.topic, self._shapes))
+        current = {filter: self._current[filter] for filter in filters if filter in self._current}
+        count = None
+        # The session's log sends a message by the oldest version that queued it.
+        for last_undone, version in possible_versions(origin, current, self._changes_of(filters)):
+            if is_queued_by(version, origin):
+                count = last_undone.count if last_undone else 0
+        return count
 
-        def is_queued() -> bool:
-            return any(one and one.qos and not includes(one.floors, *position) for one in version.values())
-
-        undone, oldest, may_be_older = 0, None, True
-        for count in sorted(set[int]().union(*earlier.values())):
-            change = self._changes[-count]
-            has_qos_0 = any(one and not one.qos for one in version.values())
-            if read is None:  # no persistent session subscribed at QoS 0 then
-                has_older_routes = may_be_older and has_qos_0
-            else:
-                has_older_routes = is_older_version(read, change.routes_version)
-            if not (has_older_routes or change.end is None or includes(change.end, *position)):
-                break
-            if is_queued() and not includes(change.start, *position):
-                oldest, may_be_older = undone, may_be_older and has_qos_0
-            version.update((one, before[count]) for one, before in earlier.items() if count in before)
-            undone = count
-        return undone if is_queued() else oldest
+    def _changes_of(
+        self, filters: Iterable[str]
+    ) -> Iterator[tuple[_CountedChange, Mapping[str, Subscription | None]]]:
+        """The changes of these filters, newest first, each with what the filters had before."""
+        before: defaultdict[int, dict[str, Subscription | None]] = defaultdict(dict)
+        for filter in filters:
+            for count, subscription in self._before.get(filter, {}).items():
+                before[count][filter] = subscription
+        for count in sorted(before):
+            yield self._changes[count], before[count]

@@ -13,7 +13,9 @@ from admin.stack import wheel
 
 ROOT = Path(__file__).parents[2]
 PAGES = sorted(
-    page for folder in (".", "docs/**", "notebooks", "bench", "deploy") for page in ROOT.glob(f"{folder}/*.md")
+    page
+    for folder in (".", "docs/**", "notebooks", "bench", "deploy")
+    for page in ROOT.glob(f"{folder}/*.md")
 )
 HISTORY = (ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md")
 

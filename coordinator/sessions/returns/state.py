@@ -127,7 +127,8 @@ class ShareReturns:
 
     def declined(self, client_id: str, event: SharesDeclined) -> Iterator[Effect]:
         """The session's latest connection will never send these messages."""
-        session, offsets = self._sessions[client_id], sorted(set(event.offsets))
+        session = self._sessions[client_id]
+        offsets = sorted(set(event.offsets))
         progress = self._progress.get(client_id)
         if progress is not None:
             # Also from a lost node, whose next report lists them as complete.
@@ -135,7 +136,12 @@ class ShareReturns:
             offsets = [offset for offset in offsets if is_unfinished(offset, "")]
         if offsets and (progress is not None or session.state == CONNECTED):
             wanted = replace(only(offsets), returned=progress.returned if progress else ())
-            pending = PendingReturn(session.connection, session.client_type, wanted, offsets[-1] + 1)
+            pending = PendingReturn(
+                connection=session.connection,
+                client_type=session.client_type,
+                progress=wanted,
+                end=offsets[-1] + 1,
+            )
             yield self.put(client_id, f"{session.connection}:{offsets[0]}", pending)
             if progress is not None:  # second, so that a backup finds them in one of the two
                 yield self._store_progress(client_id, with_completed(progress, offsets))
@@ -152,19 +158,33 @@ class ShareReturns:
 
     def application_ended(self, client_id: str, sent: tuple[int, ...] | None) -> Iterator[Effect]:
         """Call it before the session's state is deleted. Its Kafka topic stays until the entry is done."""
-        progress, connection = self._progress.get(client_id), self._sessions[client_id].connection
-        if progress is not None:
-            below_2 = self._below_qos_2(client_id)
-            pending = PendingReturn(
-                connection, APPLICATION, progress, None, sent or (), sent is None, below_2, has_ended=True
-            )
-            yield self.put(client_id, connection, pending)
+        progress = self._progress.get(client_id)
+        if progress is None:
+            return
+        connection = self._sessions[client_id].connection
+        pending = PendingReturn(
+            connection=connection,
+            client_type=APPLICATION,
+            progress=progress,
+            end=None,  # Return the whole queue.
+            sent=sent or (),
+            is_sent_unknown=sent is None,
+            below_qos_2=self._below_qos_2(client_id),
+            has_ended=True,
+        )
+        yield self.put(client_id, connection, pending)
 
     def device_ended(self, release: Release, trimmed: range) -> Store:
         """The log has shared messages of an ended session at these offsets, which the store had trimmed."""
-        sent, start = release.sent, Progress(trimmed.start)
         pending = PendingReturn(
-            "", DEVICE, start, trimmed.stop, sent or (), sent is None, release.below_qos_2, has_ended=True
+            connection="",
+            client_type=DEVICE,
+            progress=Progress(trimmed.start),
+            end=trimmed.stop,
+            sent=release.sent or (),
+            is_sent_unknown=release.sent is None,
+            below_qos_2=release.below_qos_2,
+            has_ended=True,
         )
         return self.put(release.client_id, f"trimmed:{trimmed.start}", pending)
 
@@ -225,13 +245,13 @@ class ShareReturns:
             self._wait(client_id, kept)
             return None
         wanted = PendingReturn(
-            session.connection,
-            session.client_type,
-            progress or Progress(0),
-            None,
-            session.sent,
-            session.is_sent_unknown,
-            self._below_qos_2(client_id),
+            connection=session.connection,
+            client_type=session.client_type,
+            progress=progress or Progress(0),
+            end=None,  # Return the whole queue.
+            sent=session.sent,
+            is_sent_unknown=session.is_sent_unknown,
+            below_qos_2=self._below_qos_2(client_id),
         )
         return Read(client_id, wanted, None, session, progress, kept)
 

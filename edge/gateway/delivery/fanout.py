@@ -24,6 +24,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import DropLog, count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.share_returner import SharedRecord
+from edge.gateway.matching.history import DeliveryPath
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import Overlaps, at_highest_qos, together
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
@@ -243,7 +244,9 @@ class Fanout:
             if (history := connection.history) is not None and not is_group(route.filter):
                 is_own = connection.client_id == record.client_id
                 current = self._local.counting(connection, route.topic, route.filter)
-                earlier = history.applicable(route, self._headers, current, is_own=is_own, by_log=False)
+                earlier = history.applicable(
+                    route, self._headers, current, is_own=is_own, path=DeliveryPath.DOWNLINK
+                )
                 if (one := together(earlier.values(), route.partition, route.offset, is_own=is_own)) is None:
                     return
                 subscription, ids = one

@@ -18,7 +18,7 @@ from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.matching.history import SubscriptionHistory
+from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.matching.local import FindSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
@@ -214,7 +214,7 @@ def _as_routed(
     if is_group(message.filter):
         return current
     route = Route(message.source_partition, message.source_offset, message.topic, message.filter)
-    return history.applicable(route, message.headers, current, is_own=is_own, by_log=True)
+    return history.applicable(route, message.headers, current, is_own=is_own, path=DeliveryPath.LOG)
 
 
 def _merged(

@@ -1,28 +1,27 @@
 """Decides which version of a persistent client's subscriptions applies to a message (ADR 18). No I/O.
 
 A QoS 1 or 2 message comes by the downlink if it is delivered at QoS 0, and otherwise by the session's log. The router
-chose before a change that the client has made since, so both paths judge it by its position in `tbmq.msg.all`:
-
-    old subscriptions ──► start ──► either; the first path to deliver it wins ──► end ──► new subscriptions
-
-A publish can get the old routes and still be appended after the end. Its `routes-version` header reveals that.
+chose before a change that the client has made since, so both paths ask `contracts.subscription_versions` which
+subscriptions it may have had. If those allow either path, the first to bring the message delivers it.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from enum import Enum
 from itertools import count, takewhile
 from operator import attrgetter
 
 from pyroaring import BitMap64
 
-from contracts.publish_record import is_older_version, routes_version
-from contracts.routed_record import Route, includes
+from contracts.publish_record import routes_version
+from contracts.routed_record import Route
 from contracts.session_event import StoredChange, StoredHistory
 from contracts.session_subscriptions import estimated_bytes
 from contracts.shared_record import RecordHeaders
+from contracts.subscription_versions import MessageOrigin, has_qos_0, possible_versions
 from contracts.wall_clock import epoch_ms
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
@@ -32,6 +31,18 @@ _STORED_BYTES, _STORED_POSITIONS = 64 << 10, 1_000  # they must fit in the sessi
 IN_TRANSIT_MS = 600_000  # far longer than a working router needs
 _ABSENT = Subscription(-1)
 _NUMBERS = count()
+
+
+class DeliveryPath(Enum):
+    """How a message reaches a persistent client's node. The values are those of `StoredHistory.taken`."""
+
+    DOWNLINK = False
+    LOG = True
+
+    @property
+    def other(self) -> DeliveryPath:
+        """The path that may bring the same message."""
+        return DeliveryPath(not self.value)
 
 
 @dataclass(slots=True, eq=False)
@@ -53,17 +64,18 @@ class SubscriptionHistory:
     def __init__(self, stored: StoredHistory) -> None:
         self.changes: deque[Change] = deque()
         self._before: LocalSubscriptions[Change] = LocalSubscriptions()
-        self._size, self._changed_at_ms = 0, stored.changed_at_ms
-        self._taken: defaultdict[tuple[bool, int], BitMap64] = defaultdict(BitMap64)
-        """By path and source partition, the offsets that it won."""
+        self._size = 0
+        self._changed_at_ms = stored.changed_at_ms
+        self._taken: defaultdict[tuple[DeliveryPath, int], BitMap64] = defaultdict(BitMap64)
+        """By path and source partition, the offsets of the messages that the path brought first."""
         for change in stored.changes:
             self.changes.append(Change(change.start, change.end, change.routes_version))
             for filter in change.added:
                 self.add(filter, None)
-            for one in change.before:
-                self.add(one.filter, Subscription.of(one))
-        for by_log, partition, offset in stored.taken:
-            self._taken[by_log, partition].add(offset)
+            for subscription in change.before:
+                self.add(subscription.filter, Subscription.of(subscription))
+        for path, partition, offset in stored.taken:
+            self._taken[DeliveryPath(path), partition].add(offset)
 
     @property
     def is_recent(self) -> bool:
@@ -85,15 +97,16 @@ class SubscriptionHistory:
             for filter in self._before.filters(change):
                 self._before.remove(change, filter)
                 self._size -= 1
-        for one in summary.before:
-            self._before.add(self.changes[0], one.filter, Subscription.of(one))
+        for subscription in summary.before:
+            self._before.add(self.changes[0], subscription.filter, Subscription.of(subscription))
             self._size += 1
 
     def end(self, change: Change, end: tuple[int, ...], version: tuple[int, ...]) -> None:
         """End a change, and those before it."""
-        for one in takewhile(lambda one: one.end is None, reversed(self.changes)):
-            if one.number <= change.number:
-                one.end, one.routes_version = end, version
+        for open_change in takewhile(lambda latest: latest.end is None, reversed(self.changes)):
+            if open_change.number <= change.number:
+                open_change.end = end
+                open_change.routes_version = version
 
     def add(self, filter: str, before: Subscription | None, *, is_removed: bool = False) -> None:
         """Add a filter to the latest change."""
@@ -107,8 +120,8 @@ class SubscriptionHistory:
             self._size -= 1
 
     def highest_qos(self, filter: str) -> int:
-        """Of a filter's earlier versions."""
-        return max((one.qos for one in self._before.holders(filter).values()), default=0)
+        """The highest QoS among the filter's earlier versions."""
+        return max((earlier.qos for earlier in self._before.holders(filter).values()), default=0)
 
     def applicable(
         self,
@@ -117,89 +130,90 @@ class SubscriptionHistory:
         current: Mapping[str, Subscription],
         *,
         is_own: bool,
-        by_log: bool,
+        path: DeliveryPath,
     ) -> Mapping[str, Subscription]:
-        """The subscriptions by which a path judges a QoS 1 or 2 message; empty if it is left to the other.
+        """The subscriptions by which a path judges a QoS 1 or 2 message; empty if it is left to the other path.
 
         Args:
-            route: The message.
-            headers: Of its record.
-            current: The client's subscriptions that match it now.
-            is_own: Whether the client published it.
-            by_log: Whether the session's log is asking, or else the downlink.
+            route: The message's topic and position.
+            headers: The headers of the message's record.
+            current: The client's subscriptions that match the message now.
+            is_own: Whether the client published the message.
+            path: The path that has brought the message.
         """
-        if route.offset in self._taken.get((not by_log, route.partition), ()):
+        if route.offset in self._taken.get((path.other, route.partition), ()):
             return {}
-        read = routes_version(headers)
-        is_old = read is None and _has_qos_0(current) and (by_log or self.is_recent)
-        if not (is_old or _may_precede(self.changes[-1], route, read)):
+        message = MessageOrigin(route.partition, route.offset, routes_version(headers))
+        if not self._may_predate_a_change(message, current, path):
             return current
-        oldest_by_path, is_in_log = {}, True
-        for version in self._versions(route, read, current):
-            is_in_log &= any(one.qos for one in version.values())  # even by a newer subscription
-            if merged := together(version.values(), route.partition, route.offset, is_own=is_own):
-                oldest_by_path[merged.subscription.qos > 0] = version
-        if len(oldest_by_path) == 2:
-            if is_in_log:
-                return oldest_by_path[True] if by_log else {}
-            self._taken[by_log, route.partition].add(route.offset)
-        return oldest_by_path.get(by_log, {})
 
-    def _versions(
-        self, route: Route, read: Sequence[int] | None, version: Mapping[str, Subscription]
-    ) -> Iterator[Mapping[str, Subscription]]:
-        """Those by which the message may have been routed, newest first."""
-        undone: defaultdict[Change, dict[str, Subscription]] = defaultdict(dict)
-        for filter in self._before.matching(route.topic):
-            for change, before in self._before.holders(filter).items():
-                undone[change][filter] = before
-        is_possible, may_be_older = True, read is None
-        for change in sorted(undone, key=attrgetter("number"), reverse=True):
-            may_precede = _may_precede(change, route, read)
-            # Without the header, it was published while no persistent session subscribed at QoS 0.
-            if not (may_precede or (may_be_older and _has_qos_0(version))):
-                break
-            if is_possible and not includes(change.start, route.partition, route.offset):
-                yield version
-                if not _has_qos_0(version):  # which explains the missing header, if it takes the message
-                    position = route.partition, route.offset
-                    may_be_older &= all(one.is_newer_than(*position) for one in version.values())
-            version = {name: one for name, one in {**version, **undone[change]}.items() if one is not _ABSENT}
-            is_possible = may_precede or any(one.qos for one in version.values())
-        if is_possible:
-            yield version
+        oldest_version: dict[DeliveryPath, Mapping[str, Subscription]] = {}
+        is_surely_in_log = True
+        for _, version in possible_versions(message, current, self._changes_of(route.topic)):
+            # Any subscription at QoS 1 or 2 puts the message into the log, even one that is newer than the message.
+            if not any(subscription.qos > 0 for subscription in version.values()):
+                is_surely_in_log = False
+            merged = together(version.values(), route.partition, route.offset, is_own=is_own)
+            if merged is not None:
+                delivering_path = DeliveryPath.LOG if merged.subscription.qos > 0 else DeliveryPath.DOWNLINK
+                oldest_version[delivering_path] = version
+
+        if path in oldest_version and path.other in oldest_version:
+            if not is_surely_in_log:
+                self._taken[path, route.partition].add(
+                    route.offset
+                )  # The first path to bring it delivers it.
+            elif path is DeliveryPath.DOWNLINK:
+                return {}
+        return oldest_version.get(path, {})
+
+    def _may_predate_a_change(
+        self, message: MessageOrigin, current: Mapping[str, Subscription], path: DeliveryPath
+    ) -> bool:
+        if message.may_precede(self.changes[-1]):
+            return True
+        # A missing header shows that the message is older than a subscription at QoS 0. The log can still have such
+        # a message at any time, but the downlink only soon after the change.
+        lacks_header = message.routes_version is None and has_qos_0(current)
+        return lacks_header and (path is DeliveryPath.LOG or self.is_recent)
+
+    def _changes_of(self, topic: str) -> Iterator[tuple[Change, Mapping[str, Subscription | None]]]:
+        """The changes of filters that match the topic, newest first, each with what those filters had before."""
+        before: defaultdict[Change, dict[str, Subscription | None]] = defaultdict(dict)
+        for filter in self._before.matching(topic):
+            for change, subscription in self._before.holders(filter).items():
+                before[change][filter] = None if subscription is _ABSENT else subscription
+        for change in sorted(before, key=attrgetter("number"), reverse=True):
+            yield change, before[change]
 
     def stored(self) -> StoredHistory:
-        """For the session's next connection: the latest changes that fit, and a summary of the others."""
+        """The history for the session's next connection: the latest changes that fit, and a summary of the others."""
         changes: deque[StoredChange] = deque()
         room = _STORED_BYTES
         for change in reversed(self.changes):
-            versions = [self._before.holders(one)[change].stored(one) for one in self._before.filters(change)]
+            versions = [earlier.stored(filter) for filter, earlier in self._versions_before(change)]
             room -= sum(map(estimated_bytes, versions)) + len(repr(change))
             if room < 0:
                 changes.appendleft(self._summary(change))
                 break
-            before = tuple(one for one in versions if one.qos != _ABSENT.qos)
-            added = tuple(one.filter for one in versions if one.qos == _ABSENT.qos)
+            before = tuple(version for version in versions if version.qos != _ABSENT.qos)
+            added = tuple(version.filter for version in versions if version.qos == _ABSENT.qos)
             changes.appendleft(StoredChange(change.start, change.end, before, added, change.routes_version))
-        each = _STORED_POSITIONS // (len(self._taken) or 1) + 1
-        taken = ((*key, offset) for key, offsets in self._taken.items() for offset in offsets[-each:])
-        return StoredHistory(self._changed_at_ms, tuple(changes), tuple(taken))
+        per_partition = _STORED_POSITIONS // (len(self._taken) or 1) + 1
+        taken = tuple(
+            (path.value, partition, offset)
+            for (path, partition), offsets in self._taken.items()
+            for offset in offsets[-per_partition:]
+        )
+        return StoredHistory(self._changed_at_ms, tuple(changes), taken)
 
     def _summary(self, last: Change) -> StoredChange:
         """Stands for a change and all before it: the log delivers what it has, at the highest QoS of that time."""
-        earlier = takewhile(lambda one: one.number <= last.number, self.changes)
-        levels = (
-            self._before.holders(name)[one].qos for one in earlier for name in self._before.filters(one)
-        )
-        return StoredChange(last.start, last.end, (Subscription(max((1, *levels))).stored("#"),))
+        summarized = takewhile(lambda change: change.number <= last.number, self.changes)
+        levels = (earlier.qos for change in summarized for _, earlier in self._versions_before(change))
+        everything = Subscription(qos=max((1, *levels))).stored("#")
+        return StoredChange(last.start, last.end, before=(everything,))
 
-
-def _may_precede(change: Change, route: Route, read: Sequence[int] | None) -> bool:
-    if change.end is None or includes(change.end, route.partition, route.offset):
-        return True
-    return read is not None and is_older_version(read, change.routes_version)
-
-
-def _has_qos_0(subscriptions: Mapping[str, Subscription]) -> bool:
-    return not all(one.qos for one in subscriptions.values())
+    def _versions_before(self, change: Change) -> Iterator[tuple[str, Subscription]]:
+        for filter in self._before.filters(change):
+            yield filter, self._before.holders(filter)[change]

@@ -18,7 +18,7 @@ from contracts.session_event import StoredChange, StoredHistory, Subscription
 from contracts.session_record import OFFLINE, SessionRecord
 from edge.gateway.delivery.sender import _as_routed, _merged
 from edge.gateway.matching import local
-from edge.gateway.matching.history import SubscriptionHistory
+from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from sluicemq.formats.topics import matches
 from tests.admin.backup.simulated_cluster import TOPICS, headers_at
 
@@ -99,13 +99,13 @@ def test_a_restored_queue_is_sent_as_it_was_routed(seed):
         assert sent(*state) == expected
 
 
-@pytest.mark.parametrize("by_log", [False, True])
-def test_new_messages_follow_the_current_subscriptions(by_log):
+@pytest.mark.parametrize("path", DeliveryPath)
+def test_new_messages_follow_the_current_subscriptions(path):
     for seed in range(20):
         session, _ = through_backup(*changing_session(random.Random(seed)))
         history, current = SubscriptionHistory(session.record.history), matching(session, "a")
         route, headers = Route(0, 0, "a", "a"), [routes_version_header({0: 0})]
-        assert history.applicable(route, headers, current, is_own=False, by_log=by_log) == current
+        assert history.applicable(route, headers, current, is_own=False, path=path) == current
 
 
 def test_a_restored_message_predates_a_change_in_the_new_cluster():
