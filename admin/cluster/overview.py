@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
+from operator import attrgetter
 from statistics import median
 
 from admin.cluster.drops import Drops, drops_of
 from admin.cluster.integrations import IntegrationSummary, integrations_of
-from admin.cluster.problems import problems, security_problems
+from admin.cluster.problems import Cause, Problem, problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, Seen, StateView
 from contracts.session_census import Census
@@ -72,6 +74,14 @@ class SinkSummary:
 
 
 @dataclass(frozen=True)
+class WarningGroup:
+    """Warnings that have one cause."""
+
+    cause: str
+    warnings: list[str]
+
+
+@dataclass(frozen=True)
 class Overview:
     """A cluster's key figures and warnings."""
 
@@ -82,13 +92,15 @@ class Overview:
     nodes: Nodes
     router: RouterSummary
     warnings: list[str]
-    """Human-readable; empty if the cluster is healthy."""
+    """Human-readable, worst first; empty if the cluster is healthy."""
     sinks: list[SinkSummary] = field(default_factory=list)
     security_warnings: list[str] = field(default_factory=list)
     """Insecure settings, which do not affect health."""
     routers: list[RouterInstance] = field(default_factory=list)
     integrations: list[IntegrationSummary] = field(default_factory=list)
     drops: list[Drops] = field(default_factory=list)
+    warning_groups: list[WarningGroup] = field(default_factory=list)
+    """`warnings` and then `security_warnings`, grouped by cause."""
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -109,7 +121,10 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
     connected = sum(state.connections for state in living)
     jobs: list[tuple[RouterState | SinkState, Seen]] = [*view.routers(), *view.sinks()]
     of_jobs = [Rates(dropped_per_s=state.dropped_per_s) for state, seen in jobs if seen.liveness == ALIVE]
-    outage = [f"{trouble[0].upper()}{trouble[1:]}."] if trouble else []
+    found = problems(view)
+    if trouble:
+        found.insert(0, Problem("Kafka", "unavailable", f"{trouble[0].upper()}{trouble[1:]}.", Cause.KAFKA))
+    insecure = security_problems(view)
     return Overview(
         at_ms=round(1000 * view.wall_clock()),
         messages=total([*(state.messages for state in living), *of_jobs]),
@@ -124,12 +139,16 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
             len(living), named[UNRESPONSIVE], named[STOPPED], dict(Counter(state.role for state in living))
         ),
         router=router,
-        warnings=outage + [problem.text for problem in problems(view)],
+        warnings=[problem.text for problem in found],
         routers=routers_of(view),
         sinks=sinks_of(view),
         integrations=integrations_of(view),
         drops=drops_of(view),
-        security_warnings=[problem.text for problem in security_problems(view)],
+        security_warnings=[problem.text for problem in insecure],
+        warning_groups=[
+            WarningGroup(cause.value, [problem.text for problem in group])
+            for cause, group in groupby(found + insecure, attrgetter("cause"))
+        ],
     )
 
 

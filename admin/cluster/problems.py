@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from enum import Enum
 
 from admin.cluster.differences import differences
 from admin.cluster.integrations import current_worker, running_workers
@@ -37,6 +38,25 @@ _TAKEOVER_SECONDS = 60.0
 """A standby takes over from a lost machine only after that worker's keep-alive has run out."""
 
 
+class Cause(Enum):
+    """What problems have in common, worst first. One that explains or outweighs others comes before them."""
+
+    KAFKA = "Kafka is unavailable"
+    NO_SERVICE = "Messages are not delivered"
+    DOWN = "Components are down"
+    SLOW_KAFKA = "Kafka is slow"
+    FAILING = "Checks fail"
+    OVERLOAD = "Components are overloaded"
+    INTEGRATION = "Integrations are interrupted"
+    LIMIT = "Quotas are nearly full"
+    SETTINGS = "Settings or versions differ"
+    DRAIN = "Nodes are draining"
+    SECURITY = "Settings are insecure"
+
+
+_CAUSE_OF_CHECK = {"kafka": Cause.KAFKA, "routing": Cause.NO_SERVICE}
+
+
 @dataclass(frozen=True)
 class Problem:
     """One warning. `component` and `kind` identify it while the numbers in its text change."""
@@ -45,10 +65,11 @@ class Problem:
     """As the subject of a sentence."""
     kind: str
     text: str
+    cause: Cause = Cause.FAILING
 
 
 def problems(view: StateView) -> list[Problem]:
-    """All current problems; empty if the cluster is healthy."""
+    """All current problems, worst first; empty if the cluster is healthy."""
     sources = (
         _of_kafka,
         _of_gateways,
@@ -60,7 +81,8 @@ def problems(view: StateView) -> list[Problem]:
         _of_settings,
         _of_quotas,
     )
-    return [problem for source in sources for problem in source(view)]
+    found = (problem for source in sources for problem in source(view))
+    return sorted(found, key=lambda problem: list(Cause).index(problem.cause))
 
 
 def security_problems(view: StateView) -> list[Problem]:
@@ -71,6 +93,7 @@ def security_problems(view: StateView) -> list[Problem]:
             "unauthenticated",
             f"accepts clients on {', '.join(state.unauthenticated_listeners)} without authentication:"
             " enable an authentication provider, or listen on loopback",
+            Cause.SECURITY,
         )
         for state, seen in view.gateways()
         if seen.liveness == ALIVE and state.unauthenticated_listeners
@@ -89,14 +112,17 @@ def _of_kafka(view: StateView) -> Iterator[Problem]:
     nodes = ", ".join(state.node for state in slow[:_NAMED])
     if len(slow) > _NAMED:
         nodes += f" and {len(slow) - _NAMED} more"
-    cause = (
+    suspect = (
         "the link to Kafka"
         if all(state.role == EDGE for state in slow)
         else "the brokers' load and the network"
     )
     up_to = "up to " if len(slow) > 1 else ""
     yield _problem(
-        "Kafka", "slow", f"is slow: a round trip takes {up_to}{seconds:.1f} s from {nodes}. Check {cause}"
+        "Kafka",
+        "slow",
+        f"is slow: a round trip takes {up_to}{seconds:.1f} s from {nodes}. Check {suspect}",
+        Cause.SLOW_KAFKA,
     )
 
 
@@ -116,7 +142,10 @@ def _of_gateways(view: StateView) -> Iterator[Problem]:
             yield from _failing(who, state.failing)
             if state.drain_rate:
                 yield _problem(
-                    who, "draining", f"is draining, and has {counted(state.connections, 'client')} left"
+                    who,
+                    "draining",
+                    f"is draining, and has {counted(state.connections, 'client')} left",
+                    Cause.DRAIN,
                 )
             if (admission := state.admission) and admission.longest_wait_s >= BUSY_WAIT_SECONDS:
                 yield _problem(
@@ -124,6 +153,7 @@ def _of_gateways(view: StateView) -> Iterator[Problem]:
                     "busy",
                     f"is busy: {counted(admission.waiting, 'client')} waiting to connect, for up to"
                     f" {admission.longest_wait_s:.0f} s. If this outlasts a reconnect storm, add gateways",
+                    Cause.OVERLOAD,
                 )
             if error := state.authentication.error:
                 yield _problem(who, "authentication", f"keeps its previous authentication providers: {error}")
@@ -133,9 +163,10 @@ def _of_gateways(view: StateView) -> Iterator[Problem]:
             "no coordinator",
             f"No coordinator is running, so {counted(edges, 'edge')} cannot accept clients or forward messages:"
             " start `sluicemq coordinator` or `sluicemq gateway` near Kafka.",
+            Cause.NO_SERVICE,
         )
     elif not running - {COORDINATOR}:
-        yield Problem("The MQTT service", "no gateway", "No gateway is running.")
+        yield Problem("The MQTT service", "no gateway", "No gateway is running.", Cause.NO_SERVICE)
 
 
 def _of_routers(view: StateView) -> Iterator[Problem]:
@@ -149,11 +180,12 @@ def _of_routers(view: StateView) -> Iterator[Problem]:
             continue
         elif state.state in ("failed", "waiting_for_kafka", "restarting", "stopped"):
             what = "has failed" if state.state == "failed" else f"is {state.state.replace('_', ' ')}"
-            yield _problem(who, state.state, f"{what}: {state.last_failure}" if state.last_failure else what)
+            predicate = f"{what}: {state.last_failure}" if state.last_failure else what
+            yield _problem(who, state.state, predicate, Cause.DOWN if active else Cause.NO_SERVICE)
         else:
             yield from _failing(who, state.failing)
     if not active and any(state.state == "standby" and seen.liveness == ALIVE for state, seen in routers):
-        yield Problem(_ROUTER, "no active", "No router is active: see the standby's log.")
+        yield Problem(_ROUTER, "no active", "No router is active: see the standby's log.", Cause.NO_SERVICE)
     if (router := view.router()) and (topics := ", ".join(router[0].quarantine)):
         yield _problem(_ROUTER, "quarantine", f"skips missing or unavailable topics: {topics}")
 
@@ -165,7 +197,9 @@ def _of_probes(view: StateView) -> Iterator[Problem]:
         if seen.liveness == ALIVE and gateway.router.outstanding_probes > _UNANSWERED
     )
     if unanswered:
-        yield _problem(_ROUTER, "probes", f"does not answer {unanswered}: messages wait in Kafka")
+        yield _problem(
+            _ROUTER, "probes", f"does not answer {unanswered}: messages wait in Kafka", Cause.NO_SERVICE
+        )
 
 
 def _of_partitions(view: StateView) -> Iterator[Problem]:
@@ -184,6 +218,7 @@ def _of_partitions(view: StateView) -> Iterator[Problem]:
             "partitions",
             f"stays {worst.backlog:,} records behind, and can use only {counted(partitions, 'core')}, one for each"
             " partition. If its machines have idle cores, restore a backup with more partitions (docs/backup.md)",
+            Cause.OVERLOAD,
         )
 
 
@@ -195,11 +230,15 @@ def _of_sinks(view: StateView) -> Iterator[Problem]:
                 who, seen.seconds_ago, f", or run `sluicemq status --forget-sink {state.name}`"
             )
         elif state.state == "failed":
-            yield _problem(who, "failed", f"has exited: {'; '.join(one.reason for one in state.failing)}")
+            yield _problem(
+                who, "failed", f"has exited: {'; '.join(one.reason for one in state.failing)}", Cause.DOWN
+            )
         elif state.failing:
             yield from _failing(who, state.failing)
         elif state.state == "stopped" and state.name == SESSION_SINK:
-            yield _problem(who, "stopped", "is stopped: persistent sessions resume more slowly until it runs")
+            yield _problem(
+                who, "stopped", "is stopped: persistent sessions resume more slowly until it runs", Cause.DOWN
+            )
 
 
 def _of_integrations(view: StateView) -> Iterator[Problem]:
@@ -210,30 +249,44 @@ def _of_integrations(view: StateView) -> Iterator[Problem]:
         if seen.liveness == UNRESPONSIVE:
             yield _unresponsive(who, seen.seconds_ago, forget)
         elif seen.liveness == STOPPED:
-            yield _problem(who, "stopped", f"is stopped, and its messages wait: start a worker{forget}")
+            yield _problem(
+                who,
+                "stopped",
+                f"is stopped, and its messages wait: start a worker{forget}",
+                Cause.INTEGRATION,
+            )
         elif state.state == "standby":
             uptime = max(one.at_ms - one.started_at_ms for one in running) / 1_000
             since_ends = [other.seconds_ago for _, other in workers if other.liveness != ALIVE]
             if min([uptime, *since_ends]) > _TAKEOVER_SECONDS:
-                yield _problem(who, "no active", "has no active worker: see the standby's log")
+                yield _problem(
+                    who, "no active", "has no active worker: see the standby's log", Cause.INTEGRATION
+                )
         for one in running:
             for check in one.failing:
                 if (seconds := (one.at_ms - check.since_ms) / 1_000) >= _RETRY_SECONDS:
                     retrying = f"has been retrying on worker {one.worker} for {duration(seconds)}"
-                    yield _problem(who, f"{one.worker} {check.name}", f"{retrying}: {check.reason}")
+                    yield _problem(
+                        who, f"{one.worker} {check.name}", f"{retrying}: {check.reason}", Cause.INTEGRATION
+                    )
             for check in one.refused:
                 if check.name.startswith(FILTER):  # unlike a refused topic, it leaves no dead letters
-                    yield _problem(who, check.name, f"gets nothing for the {check.name}: {check.reason}")
+                    yield _problem(
+                        who,
+                        check.name,
+                        f"gets nothing for the {check.name}: {check.reason}",
+                        Cause.INTEGRATION,
+                    )
 
 
 def _of_settings(view: StateView) -> Iterator[Problem]:
     for name, kind, predicate in differences(view):
-        yield _problem(name, kind, predicate)
+        yield _problem(name, kind, predicate, Cause.SETTINGS)
 
 
 def _of_quotas(view: StateView) -> Iterator[Problem]:
     for setting, usage in nearly_full(view).items():
-        yield Problem(f"The quota {setting}", "quota", f"{describe(usage)}.")
+        yield Problem(f"The quota {setting}", "quota", f"{describe(usage)}.", Cause.LIMIT)
 
 
 def _name(state: GatewayState) -> str:
@@ -242,14 +295,18 @@ def _name(state: GatewayState) -> str:
 
 def _failing(who: str, checks: Iterable[FailingCheck]) -> Iterator[Problem]:
     for check in checks:
-        yield _problem(who, check.name, f"fails its {check.name} check: {check.reason}")
+        cause = _CAUSE_OF_CHECK.get(check.name, Cause.FAILING)
+        yield _problem(who, check.name, f"fails its {check.name} check: {check.reason}", cause)
 
 
 def _unresponsive(who: str, seconds: float, alternative: str = "") -> Problem:
     return _problem(
-        who, UNRESPONSIVE, f"has not reported for {seconds:.0f} s: check that it runs{alternative}"
+        who,
+        UNRESPONSIVE,
+        f"has not reported for {seconds:.0f} s: check that it runs{alternative}",
+        Cause.DOWN,
     )
 
 
-def _problem(who: str, kind: str, predicate: str) -> Problem:
-    return Problem(who, kind, f"{who} {predicate.rstrip('.')}.")
+def _problem(who: str, kind: str, predicate: str, cause: Cause = Cause.FAILING) -> Problem:
+    return Problem(who, kind, f"{who} {predicate.rstrip('.')}.", cause)

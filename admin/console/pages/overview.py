@@ -30,15 +30,46 @@ ROUTER_STATES = {
     "standby": ("Standby", "quiet"),
     "superseded": ("Superseded", "warn"),
 }
+_LONG_WARNING = 120
+"""Characters that a narrow window may cut off, so the list repeats even a single warning."""
 _GAP_MS = 30_000
 """Samples further apart than this are not joined by a line."""
+
+
+class _Warnings:
+    """The worst problem, and a list of all that opens. Closed, its height does not depend on their number."""
+
+    def __init__(self) -> None:
+        with ui.element("div").classes("notices"):
+            self._worst = ui.element("div").props("aria-live=polite").classes("worst-problem")
+            # The browser keeps it open while its contents are replaced.
+            with ui.element("details").classes("notice problems") as self._details:
+                self._summary = ui.element("summary")
+                self._list = ui.element("div")
+
+    def show(self, worst: str, tone: str, groups: Sequence[dict[str, Any]] = ()) -> None:
+        """Show one sentence, and the API's `warning_groups`."""
+        count = sum(len(group["warnings"]) for group in groups)
+        self._details.set_visibility(count > 1 or (count == 1 and len(worst) > _LONG_WARNING))
+        for element in (self._worst, self._summary, self._list):
+            element.clear()
+        with self._worst:
+            notice(worst, tone)
+        with self._summary:
+            causes = ", ".join(f"{group['cause']} ({len(group['warnings'])})" for group in groups)
+            ui.label(f"{counted(count, 'warning')}: {causes}")
+        with self._list:
+            for group in groups:
+                heading(2, group["cause"])
+                for warning in group["warnings"]:
+                    ui.label(warning)
 
 
 @console_page("/", "Overview")
 async def overview(view: View) -> None:
     """The home page, refreshed periodically."""
     page_head("Overview")
-    notices = ui.element("div").props("aria-live=polite").classes("notices")
+    warnings = _Warnings()
     figures = Figures(
         {
             "in": "Messages in",
@@ -55,26 +86,25 @@ async def overview(view: View) -> None:
         charts = {name: _chart(title) for name, title in _CHARTS.items()}
 
     async def refresh() -> None:
-        problem = None
         try:
             found = await view.calls.get("/overview")
             samples = await view.calls.get("/overview/recent")
         except ApiError as answer:
             if answer.is_logged_out:
                 view.show_error(answer)
-            problem = sentence(answer.detail)
-        notices.clear()
-        with notices:
-            for text in [problem] if problem else [*found["warnings"], *found["security_warnings"]]:
-                notice(text, "bad" if problem else "warn")
-            if problem is None and not found["warnings"]:
-                notice("No component reports a problem.", "good")
-        if problem is None:
-            _show_figures(figures, found)
-            _show_drops(drops, found["drops"])
-            for name, chart in charts.items():
-                chart.options.update(_options(name, samples))
-                chart.update()
+            warnings.show(sentence(answer.detail), "bad")
+            return
+        if found["warnings"]:
+            warnings.show(found["warnings"][0], "warn", found["warning_groups"])
+        elif found["security_warnings"]:
+            warnings.show(found["security_warnings"][0], "warn", found["warning_groups"])
+        else:
+            warnings.show("No component reports a problem.", "good")
+        _show_figures(figures, found)
+        _show_drops(drops, found["drops"])
+        for name, chart in charts.items():
+            chart.options.update(_options(name, samples))
+            chart.update()
 
     await refresh()
     ui.timer(REFRESH_SECONDS, refresh, immediate=False)
