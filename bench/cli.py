@@ -12,7 +12,7 @@ import typer
 from rich.console import Console
 
 from admin.errors import AdminError
-from bench.benches import BENCHES, ON_DELIVERY_STACK, ONLY_BY_NAME
+from bench.benches import ALIASES, BENCHES, ON_DELIVERY_STACK, ONLY_BY_NAME
 from bench.benches.routes import MILLIONS
 from bench.environment import open_environment
 from bench.figures import Result
@@ -73,7 +73,7 @@ def bench(
         for name, measure in BENCHES.items():
             console.print(f"{name:22} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
         return
-    only = [name for names in only or () for name in names.split(",")]
+    only = [ALIASES.get(name, name) for names in only or () for name in names.split(",")]
     if unknown := [name for name in only if name not in BENCHES]:
         raise typer.BadParameter(f"unknown bench {unknown[0]}: choose from {', '.join(BENCHES)}")
     if unknown_sizes := [size for size in millions or () if size not in MILLIONS]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from admin.kafka_topics import topic_administration
-from admin.stack import gateway, kafka, router, sink, valkey
+from admin.stack import gateway, kafka, sink, valkey
 from admin.stack.data_folder import DataFolder, locked_data_folder
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress, gateway_part
@@ -37,32 +37,6 @@ def stack_with_routes(folder: Path, routes: int, batch_seconds: int) -> Iterator
         create_node(stack.kafka, topics)
         write_routes(stack.kafka, topics, ((filter, NODE) for filter in mixed_filters(routes)))
         yield stack
-
-
-@contextmanager
-def large_stack(folder: Path, routes: int, batch_seconds: int, router_memory: str) -> Iterator[Stack]:
-    """Kafka, two gateways and a router with a larger heap. The routes are written before they start."""
-    topics = KafkaTopics()
-    kafka_port, controller_port, *ports = free_ports(4)
-    mqtt = [MqttAddress(f"gw{number}", LOOPBACK, port) for number, port in enumerate(ports, 1)]
-    broker = KafkaBroker(folder / "kafka", kafka_port, controller_port)
-    with locked_data_folder(folder) as data, Supervisor(data.logs, [data.lock]) as supervisor:
-        supervisor.start(broker.prepare())
-        supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
-        with topic_administration(broker.bootstrap) as administration:
-            administration.create(topics.shared(publish_partitions=PARTITIONS))
-            for node in (NODE, *(address.node for address in mqtt)):
-                administration.create(topics.of_node(node))
-        write_routes(broker.bootstrap, topics, ((filter, NODE) for filter in mixed_filters(routes)))
-        job_options = ("--batch-seconds", str(batch_seconds))
-        part = router_part(data, broker.bootstrap, PARTITIONS, job_options)
-        supervisor.start(with_memory(part, router_memory))
-        for address in mqtt:
-            supervisor.start(gateway_part(address, broker.bootstrap))
-        supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
-        for address in mqtt:
-            supervisor.wait_for(address.node, gateway.ROUTED, gateway.SECONDS_TO_START)
-        yield Stack(mqtt, broker.bootstrap, data.path, supervisor)
 
 
 @contextmanager

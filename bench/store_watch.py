@@ -11,8 +11,6 @@ from contracts.kafka_topics import KafkaTopics
 from kafkaio.offsets import Offsets
 from stores import open_store
 
-_NOT_OPERATIONS = ("info", "ping", "hello", "client", "config", "select", "command")
-"""Commands that neither read nor write what is stored."""
 _POLL_SECONDS = 0.2
 
 
@@ -32,12 +30,6 @@ class StoreWatch:
     def __exit__(self, *_: object) -> None:
         self._server.close()
         self._store.close()
-
-    def commands(self) -> dict[str, int]:
-        """How often each command that reads or writes data was called so far, within scripts too."""
-        found: dict[str, dict[str, int]] = self._server.info("commandstats")
-        names = {name.removeprefix("cmdstat_"): figures["calls"] for name, figures in found.items()}
-        return {name: calls for name, calls in names.items() if not name.startswith(_NOT_OPERATIONS)}
 
     def used_bytes(self) -> int:
         """Memory that the data take, as the server counts it."""
@@ -60,8 +52,3 @@ class StoreWatch:
                 if time.monotonic() > deadline:
                     raise RuntimeError(f"the sink has not stored {behind} within {seconds:.0f} s")
                 time.sleep(_POLL_SECONDS)
-
-
-def difference(after: dict[str, int], before: dict[str, int]) -> dict[str, int]:
-    """How often each command was called in between."""
-    return {name: calls - before.get(name, 0) for name, calls in after.items() if calls > before.get(name, 0)}

@@ -27,12 +27,10 @@ from bench.benches.intake import measure_intake
 from bench.benches.integrations import measure_integrations
 from bench.benches.junk import measure_junk
 from bench.benches.latency import measure_latency
-from bench.benches.latency_large import measure_latency_large
 from bench.benches.observing import measure_observing
 from bench.benches.offline import measure_offline
 from bench.benches.overload import measure_overload
 from bench.benches.payloads import measure_payloads
-from bench.benches.persistent import measure_persistent
 from bench.benches.presence import measure_presence
 from bench.benches.reconnect import measure_reconnect
 from bench.benches.remote_edge import measure_remote_edge
@@ -72,7 +70,6 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "intake": measure_intake,
     # Those that need an idle stack run before those that leave a backlog.
     "latency": measure_latency,
-    "persistent": measure_persistent,
     "gateway-scaling": measure_gateway_scaling,
     "remote-edge": measure_remote_edge,
     "backlog": measure_backlog,
@@ -102,11 +99,13 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "presence": measure_presence,
     "authorization": measure_authorization,
     "administration": measure_administration,
-    "latency-large": measure_latency_large,
     "applications": measure_applications,
     "soak": measure_soak,
 }
 """All benches by name."""
+
+ALIASES = {"persistent": "delivered", "latency-large": "routes"}
+"""Released names, and the bench that measures the same."""
 
 ONLY_BY_NAME = ("fleet", "fleet-growth", "soak")
 """The benches that a run of all leaves out."""

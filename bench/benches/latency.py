@@ -47,9 +47,6 @@ def run_latency(
     seconds: float,
     watch: RolloverWatch | None = None,
     warm_up: float = 3.0,
-    before: float = BEFORE,
-    after: float = AFTER,
-    is_persistent: bool = False,
 ) -> LatencyRun:
     """Run the generator on a broker; `watch` detects its rollovers, if it has any."""
     load = LatencyLoad(
@@ -59,7 +56,6 @@ def run_latency(
         seconds,
         broker.processes,
         warm_up=warm_up,
-        is_persistent=is_persistent,
     )
     with watch.watching() if watch else nullcontext():
         measured = run(load, warm_up + seconds + 90)
@@ -68,21 +64,19 @@ def run_latency(
     return LatencyRun(
         samples,
         commits,
-        inside(samples, commits, before, after),
-        around(samples, commits, before, after),
+        inside(samples, commits, BEFORE, AFTER),
+        around(samples, commits, BEFORE, AFTER),
         measured,
     )
 
 
-def run_peers(
-    environment: Environment, seconds: float = _PEER_SECONDS, *, is_persistent: bool = False
-) -> dict[str, LatencyRun | None]:
+def run_peers(environment: Environment) -> dict[str, LatencyRun | None]:
     """The generator on each peer; None for one that is not installed."""
     runs: dict[str, LatencyRun | None] = {}
     for name, peer in environment.peers().items():
         if peer:
-            environment.notify(f"{name} for {seconds:.0f} s")
-        runs[name] = run_latency(peer, seconds, is_persistent=is_persistent) if peer else None
+            environment.notify(f"{name} for {_PEER_SECONDS:.0f} s")
+        runs[name] = run_latency(peer, _PEER_SECONDS) if peer else None
     return runs
 
 
@@ -125,7 +119,6 @@ def inside_figures(
     run: LatencyRun,
     peers: dict[str, LatencyRun | None],
     routes: int,
-    limits: tuple[float, float] = (6.0, 25.0),
 ) -> list[Figure]:
     """p50 and p99 inside a batch, with their targets in milliseconds."""
     return [
@@ -136,7 +129,7 @@ def inside_figures(
             at_most(limit),
             {name: percentile(peer.all, share) * 1e3 if peer else None for name, peer in peers.items()},
         )
-        for share, limit in zip((50.0, 99.0), limits, strict=True)
+        for share, limit in ((50.0, 6.0), (99.0, 25.0))
     ]
 
 

@@ -15,7 +15,6 @@ from pathlib import Path
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.router import SECONDS_TO_START, SECONDS_TO_TAKE_OVER
 from admin.stack.supervisor import Part
-from bench.benches.latency_large import ROUTER_MEMORY
 from bench.environment import SMALL_TABLE, Environment
 from bench.figures import Figure, Result, Target, at_most
 from bench.load.latency import LatencyLoad
@@ -25,6 +24,7 @@ from bench.routes import NODE, create_node, mixed_filters, write_routes
 from bench.stacks import PARTITIONS, kafka_alone, with_memory
 from contracts.kafka_topics import KafkaTopics
 
+_LARGE_ROUTER_MEMORY = "2g"
 _PEER = "one router"
 _IDLE_SECONDS = 45.0
 """Steady traffic before the first fault; long enough for the standby to refresh a small table once."""
@@ -55,7 +55,9 @@ def _measure(environment: Environment, name: str, *, is_large: bool) -> Result:
 @contextmanager
 def _stack(folder: Path, routes: int, *, is_large: bool) -> Iterator[Stack]:
     def sized(part: Part) -> Part:
-        return with_memory(part, ROUTER_MEMORY) if is_large and part.name.startswith("router") else part
+        return (
+            with_memory(part, _LARGE_ROUTER_MEMORY) if is_large and part.name.startswith("router") else part
+        )
 
     with kafka_alone(folder) as kafka:  # so that both routers start with the whole table
         create_node(kafka.bootstrap, KafkaTopics())
