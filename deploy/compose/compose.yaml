@@ -29,7 +29,7 @@ x-part: &part
 
 x-gateway: &gateway
   <<: *part
-  image: sluicemq-gateway:0.3.0
+  image: sluicemq-gateway:0.4.0
   depends_on: &after-topics
     topics:
       condition: service_completed_successfully
@@ -49,7 +49,7 @@ x-gateway-settings: &gateway-settings
 
 x-job: &job
   <<: *part
-  image: sluicemq-spark:0.3.0
+  image: sluicemq-spark:0.4.0
   # Spark's scratch space. Its native libraries are unpacked there and loaded, which the default forbids.
   tmpfs: ["/tmp:exec", "/home/spark:uid=185"]
   depends_on: *after-topics
@@ -90,7 +90,7 @@ services:
 
   topics:
     <<: *part
-    image: sluicemq-gateway:0.3.0
+    image: sluicemq-gateway:0.4.0
     # One service builds each image, because concurrent builds of one tag can fail.
     build:
       context: ../..
@@ -214,7 +214,7 @@ services:
 
   admin:
     <<: *part
-    image: sluicemq-admin:0.3.0
+    image: sluicemq-admin:0.4.0
     build:
       context: ../..
       dockerfile: deploy/images/admin.Dockerfile

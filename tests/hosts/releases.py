@@ -51,14 +51,8 @@ def install_previous():
 def _install(source, wheel, release, key):
     shutil.rmtree(OPT / release, ignore_errors=True)
     variables = f"PYTHON={PYTHON}", f"SLUICEMQ_HOME={home()}"
-    _with_opt(
-        *variables,
-        "sh",
-        _deployment_files(source) / "install.sh",
-        f"/opt/{release}",
-        wheel,
-        "spark,postgresql,admin",
-    )
+    script = _deployment_files(source) / "install.sh"
+    _with_opt(*variables, "sh", script, f"/opt/{release}", wheel, "spark,postgresql,admin")
     _copy_deployment_files(source, release)
     (OPT / release / key).touch()
 
