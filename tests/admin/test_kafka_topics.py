@@ -80,7 +80,7 @@ def test_unreachable_kafka():
 )
 def test_replication_of_the_first_topics(monkeypatch, brokers, defaults, flag, expected):
     def validate(_name, replication=defaults[0]):
-        return (replication, defaults[1]) if replication <= brokers else None
+        return (replication, {"min.insync.replicas": str(defaults[1])}) if replication <= brokers else None
 
     create = Mock()
     monkeypatch.setattr("admin.kafka_topics.create_topics", create)

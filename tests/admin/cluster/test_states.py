@@ -90,10 +90,16 @@ def test_warnings() -> None:
     assert found.router.backlog is None
     assert found.warnings == [
         "Kafka does not answer.",
-        "Gateway gw1 keeps its previous authentication providers: it cannot be.",
-        "The router has not reported for 60 s: check that it runs.",
-        "The router skips missing or unavailable topics: tbmq.x.",
         "The router does not answer gw1: messages wait in Kafka.",
+        "The router has not reported for 60 s: check that it runs.",
+        "Gateway gw1 keeps its previous authentication providers: it cannot be.",
+        "The router skips missing or unavailable topics: tbmq.x.",
+    ]
+    assert [(group.cause, len(group.warnings)) for group in found.warning_groups] == [
+        ("Kafka is unavailable", 1),
+        ("Messages are not delivered", 1),
+        ("Components are down", 1),
+        ("Checks fail", 2),
     ]
 
 
