@@ -40,7 +40,7 @@ class Inspector(TopicAdmin):
         largest: dict[str, dict[int, int]] = {name: {} for name in wanted}
         for folder in (folder for broker in brokers for folder in broker["log_dirs"]):
             for topic in folder["topics"]:
-                sizes = largest[topic["name"]]
+                sizes = largest.get(topic["name"], {})  # Kafka 3.3 also lists topics that were not asked for
                 for one in topic["partitions"]:
                     number = one["partition_index"]
                     sizes[number] = max(one["partition_size"], sizes.get(number, 0))

@@ -5,16 +5,19 @@ import json
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from admin.cluster.kafka import KafkaObserver
 from admin.stack.gateway import MqttAddress
 from admin.stack.jars import KAFKA_VERSION_VARIABLE
 from admin.stack.kafka import running_kafka
 from admin.stack.wheel import build_wheel
 from bench.up import running_up
 from edge.mqtt.protocol import ProtocolVersion
+from kafkaio import KafkaConnection
 from tests.live.conftest import connect  # noqa: F401 - a fixture
 from tests.packaging.dependencies import declared
 from tests.packaging.installation import Installation
@@ -47,6 +50,8 @@ async def test_an_existing_kafka(version, tmp_path, monkeypatch, connect):  # no
         with running_up(tmp_path / "data", "--kafka", broker.bootstrap, "--gateways", "1") as up:
             await route(up.ready, connect)
             assert up.restarted() == []
+        with closing(KafkaObserver(KafkaConnection(broker.bootstrap))) as observer:
+            assert list(observer.sizes({"tbmq.msg.all": [0]})) == ["tbmq.msg.all"]
 
 
 def newest_python(folder):

@@ -38,7 +38,7 @@ async def test_the_example_device_reconnects_and_gets_what_it_missed(stack, conn
     first, second = stack.mqtt[:2]
     device = sys.executable, "-c", blocks("clients.md", "python").replace("1883", str(first.port))
     watcher = await connect(second)
-    await watcher.subscribe("status/pump-7", 1)
+    await watcher.subscribe("status/pump-7", qos=1)
 
     async def next_status():
         [message] = await watcher.take(1)
@@ -57,7 +57,7 @@ async def test_the_example_device_reconnects_and_gets_what_it_missed(stack, conn
     async with running(*device) as process:
         assert await process.stdout.readline() == b"command: start\n"
         assert await next_status() == b"online"
-        await connect(second, "pump-7")  # takes the client id, and ends the session
+        await connect(second, client_id="pump-7")  # takes the client id, and ends the session
         while await next_status() != b"online":
             pass
         await send_command()
