@@ -293,7 +293,8 @@ async def test_an_integration_needs_an_applications_login_and_keeps_its_queue_wi
 
     with HttpEndpoint() as endpoint:
         async with worker(name, "other") as stats:
-            await eventually(lambda: "'other': not authorized" in stats.last_error, "the rules apply")
+            await eventually(lambda: "the filter 'other' is refused" in stats.last_error, "the rules apply")
+            assert "not authorized" in stats.last_error
         await publisher.publish(name, "queued")
         async with worker("ann") as stats:
             assert "of the type APPLICATION" in stats.last_error

@@ -52,7 +52,7 @@ def _runtime() -> list[Requirement]:
     extras = setup["options.extras_require"]
     texts = (
         setup["options"]["install_requires"],
-        *(extras[name] for name in ("spark", "embedded", "postgresql", "mysql", "admin")),
+        *(extras[name] for name in ("spark", "embedded", "postgresql", "mysql", "msk", "admin")),
     )
     return _requirements("\n".join(texts))
 
