@@ -190,7 +190,7 @@ def test_the_documented_cluster_mode_gets_executors(cluster, kubelet):
     command = [word.replace("KUBERNETES:6443", f"{HUB}:443") for word in cluster_mode_command()]
     command.append("--conf=spark.kubernetes.submission.waitAppCompletion=false")
     environment = os.environ | {"KUBECONFIG": str(cluster.kubeconfig_of("router"))}
-    run(sys.executable, "-m", *command, env=environment, cwd=DEPLOY.parents[1])
+    run(sys.executable, "-m", *command, env=environment, cwd=DEPLOY.parent)
     driver = kubelet.start("router-east")
     executors = new_executors(cluster, driver)
     assert slots_of(executors) == [6, 6]

@@ -165,11 +165,12 @@ def test_authentication_providers(visit: Visit) -> None:
 def test_failing_components(visit):
     visitor = visit(UserRole.VIEWER)
     page = visitor.page
+    expect(page.get_by_text("Kafka is slow: a round trip takes 2.1 s from gw2.").first).to_be_visible()
+    page.get_by_text("7 warnings").click()
     for component in ("Gateway gw1", "Router east", "Sink sluicemq-sink"):
         expect(page.get_by_text(f"{component} fails its work check: it has stalled.")).to_be_visible()
     expect(page.get_by_text("0.0.0.0:1883 without authentication")).to_be_visible()
     expect(page.get_by_text("Failing", exact=True)).to_be_visible()
-    expect(page.get_by_text("Kafka is slow: a round trip takes 2.1 s from gw2.")).to_be_visible()
     expect(page.locator("dl.facts div").filter(has_text="queue full").first).to_contain_text("3,990")
     visitor.go("/node?name=gw2")
     expect(page.get_by_text("4,200").first).to_be_visible()

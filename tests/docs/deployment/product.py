@@ -116,7 +116,7 @@ def _check_submit(words: Sequence[str]) -> tuple[str, Mapping[str, Any]]:
 
 def cluster_mode_command() -> list[str]:
     """The documented command that submits a router to Kubernetes in cluster mode."""
-    page = (DEPLOY.parent / "containers.md").read_text().replace("\\\n", "")
+    page = (DEPLOY.parent / "docs/containers.md").read_text().replace("\\\n", "")
     [line] = re.findall(r"^    sluicemq submit .*--deploy-mode cluster.*", page, re.MULTILINE)
     return shlex.split(line)
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from contracts.kafka_topics import KafkaTopics
-from tests.docs.deployment.compose import FOLDER, ROOT, SECRETS, compose, read_project
+from tests.docs.deployment.compose import FILE, FOLDER, ROOT, SECRETS, compose, read_project
 from tests.docs.deployment.dockerfiles import IMAGES, read_image
 from tests.docs.deployment.product import (
     INTEGRATIONS_FILE,
@@ -43,6 +44,14 @@ def test_the_released_path_gives_the_same_project():
     assert read_project(ROOT / "docs/deploy/compose.yaml") == read_project()
 
 
+@pytest.mark.parametrize(
+    ("value", "expected"), [("", ROOT / "deploy/kafka.properties"), ("/etc/own", "/etc/own")]
+)
+def test_the_kafka_config_can_be_replaced(value, expected):
+    done = compose("config", "--format", "json", KAFKA_CONFIG=value, **SECRETS)
+    assert json.loads(done.stdout)["secrets"]["kafka.properties"]["file"] == str(expected)
+
+
 def test_passwords_are_required() -> None:
     done = compose("config", "--quiet")
     assert done.returncode != 0
@@ -51,8 +60,7 @@ def test_passwords_are_required() -> None:
 
 def test_the_example_lists_every_variable() -> None:
     named = {line.partition("=")[0] for line in EXAMPLE.read_text().splitlines() if line and line[0] != "#"}
-    asked = compose("--profile", "*", "config", "--variables", "--format", "json", **SECRETS)
-    assert named == json.loads(asked.stdout).keys()
+    assert named == set(re.findall(r"(?<!\$)\$\{(\w+)", FILE.read_text()))
     assert f"/{(FOLDER / '.env').relative_to(ROOT)}" in (ROOT / ".gitignore").read_text().splitlines()
 
 

@@ -23,7 +23,7 @@ from tests.docs.deployment.product import (
 
 pytestmark = pytest.mark.system
 
-ROOT = DEPLOY.parents[1]
+ROOT = DEPLOY.parent
 EXTRAS = {"gateway": {"postgresql"}, "admin": {"admin", "postgresql"}, "spark": {"spark", "postgresql"}}
 
 

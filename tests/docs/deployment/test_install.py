@@ -41,7 +41,7 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     wheel = build_wheel(place / "dist")
     command = ["/bin/sh", str(SCRIPT), str(place / "sluicemq"), str(wheel), "spark,admin,postgresql", "delta"]
     # Run in the clone, as the images do: its sources must not be mistaken for the installed package.
-    done = subprocess.run(command, env=environment, cwd=DEPLOY.parents[1], capture_output=True, text=True)
+    done = subprocess.run(command, env=environment, cwd=DEPLOY.parent, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     return place / "sluicemq"
 

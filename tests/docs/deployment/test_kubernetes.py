@@ -328,7 +328,7 @@ def test_a_restarted_driver_does_not_reuse_its_executors_names():
 def test_cluster_mode_names_both_templates():
     settings = split_arguments(cluster_mode_command()[3:]).settings
     for role in ("driver", "executor"):
-        named = DEPLOY.parents[1] / settings[f"spark.kubernetes.{role}.podTemplateFile"]
+        named = DEPLOY.parent / settings[f"spark.kubernetes.{role}.podTemplateFile"]
         assert named.samefile(FOLDER / f"{role}-template.yaml")
 
 
