@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from admin.stack.gateway import MqttAddress
+from coordinator.sessions.late_events import LATE_MS
 from edge.client import ConnectionLostError
+from edge.gateway.limits.rate import Rate
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
@@ -94,14 +96,18 @@ async def test_publishes_above_the_rate_are_rejected(start: Starting, unique: Ca
         await again.publish("t", qos=1)  # reconnecting does not reset the rate
 
 
-async def test_a_connect_that_waited_does_not_take_over_from_its_clients_retry_elsewhere(start, unique):
+async def test_a_connect_that_waited_does_not_take_over_from_its_clients_retry_elsewhere(
+    start, unique, monkeypatch
+):
     """Its socket still looks open, as when a NAT has dropped it."""
-    (_, busy), (_, other) = await asyncio.gather(start("gw1", connection_rate="1:6"), start("gw2"))
+    (_, busy), (_, other) = await asyncio.gather(start("gw1", connection_rate="1:3600"), start("gw2"))
     await join(busy, unique("first"), 0)
     name = unique("device")
     reader, writer = await asyncio.open_connection(busy.host, busy.port)
     writer.write(write_packet(Connect(name, V3_1_1, clean_start=False), V3_1_1))
+    await asyncio.sleep(LATE_MS / 1_000)  # the client's patience
     retry = await join(other, name, 300)
+    monkeypatch.setattr(Rate, "wait", lambda *_: 0.0)  # The first CONNECT gets its turn.
     async with asyncio.timeout(_TIMEOUT):
         assert await reader.read(4) == b""
     writer.close()
