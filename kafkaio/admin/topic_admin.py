@@ -98,10 +98,7 @@ class TopicAdmin:
             resources = [ConfigResource("broker", str(one.id)) for one in self.brokers()]
             return client.describe_configs(resources, config_filter="all").get("broker", {})
 
-        return [
-            {name: entry["value"] for name, entry in found.items() if entry["value"] is not None}
-            for found in self._call(describe).values()
-        ]
+        return [_values(found) for found in self._call(describe).values()]
 
     def auto_creates_topics(self) -> bool:
         """Whether a broker has `auto.create.topics.enable`; False if the cluster does not reveal it."""
@@ -141,23 +138,11 @@ class TopicAdmin:
         if errors.for_code(result["error_code"]) is errors.InvalidReplicationFactorError:
             return None
         # The real creation reports any other error.
-        return max(replication, result.get("replication_factor", -1)), _settings_of(result)
+        return max(replication, result.get("replication_factor", -1)), _values(result.get("configs"))
 
     def creation_errors(self, topics: Sequence[KafkaTopic]) -> list[str | None]:
-        """For each topic, why the cluster would refuse it or ignore one of its settings. Nothing is created."""
-        found: list[str | None] = []
-        for topic, result in zip(topics, self._try_creating(topics, -1), strict=True):
-            actual = _settings_of(result)
-            changed = [
-                actual[name] for name, value in topic.config.items() if actual.get(name, value) != value
-            ]
-            if result["error_code"]:
-                found.append(result.get("error_message") or errors.for_code(result["error_code"]).__name__)
-            else:
-                found.append(
-                    f"it would use {changed[0]}" if changed and "cleanup.policy" in topic.config else None
-                )
-        return found
+        """For each topic, why the cluster would refuse it, or None. Nothing is created."""
+        return list(map(_creation_error, topics, self._try_creating(topics, -1)))
 
     def _try_creating(self, topics: Sequence[KafkaTopic], replication: int) -> list[dict[str, Any]]:
         def request(client: KafkaAdminClient) -> list[dict[str, Any]]:
@@ -276,12 +261,18 @@ def _is_transient(error: Exception) -> bool:
     return isinstance(error, errors.RetriableError | errors.UnknownBrokerIdError | OSError | RuntimeError)
 
 
-def _settings_of(created: Mapping[str, Any]) -> dict[str, str]:
-    return {
-        name: entry["value"]
-        for name, entry in (created.get("configs") or {}).items()
-        if entry["value"] is not None
-    }
+def _creation_error(topic: KafkaTopic, result: Mapping[str, Any]) -> str | None:
+    if result["error_code"]:
+        return str(result.get("error_message") or errors.for_code(result["error_code"]).__name__)
+    # A service without compaction may accept the topic, and give it another policy.
+    wanted = topic.config.get("cleanup.policy")
+    given = _values(result.get("configs")).get("cleanup.policy")
+    return f"it would use {given}" if wanted and given and given != wanted else None
+
+
+def _values(settings: Mapping[str, Mapping[str, Any]] | None) -> dict[str, str]:
+    """Kafka's descriptions of settings, reduced to the values that it reveals."""
+    return {name: entry["value"] for name, entry in (settings or {}).items() if entry["value"] is not None}
 
 
 def _state(topic: Mapping[str, Any], settings: Mapping[str, Mapping[str, Any]]) -> TopicState:
