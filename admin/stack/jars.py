@@ -30,6 +30,8 @@ _DELTA_DESCRIPTION = Path(__file__).with_name("ivy-delta.xml")
 _MSK_DESCRIPTION = Path(__file__).with_name("ivy-msk.xml")
 KAFKA_VERSION, SPARK_VERSION = "4.1.1", "4.2.0"
 """As in `ivy.xml`."""
+SPARK_SERIES = "4.2"
+"""The router and the sinks run on any of its patch releases."""
 KAFKA_VERSION_VARIABLE = "SLUICEMQ_KAFKA_VERSION"
 ATTEMPTS = 3
 """Downloads are often interrupted. Ivy keeps completed files, so retries get through a flaky network."""
@@ -99,10 +101,12 @@ def ensure_jars() -> Path:
 
 @cache
 def _pyspark_version() -> str:
+    """The installed version if the jobs run on it, or else the default."""
     try:
-        return version("pyspark")
+        installed = version("pyspark")
     except PackageNotFoundError:
         return SPARK_VERSION
+    return installed if installed.startswith(f"{SPARK_SERIES}.") else SPARK_VERSION
 
 
 def _ensure(file: Path, confs: Sequence[str], revisions: Mapping[str, str] | None = None) -> Path:

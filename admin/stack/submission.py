@@ -13,7 +13,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from admin.errors import UsageError
-from admin.stack.jars import connector_jars, delta_jars, login_jars
+from admin.stack.jars import SPARK_SERIES, connector_jars, delta_jars, login_jars
 from admin.stack.spark_submit import (
     ROUTER_JIT,
     installed_spark_home,
@@ -65,7 +65,7 @@ _FILES = {
 }
 _JOBS_IN_IMAGE = "local:///opt/sluicemq/jobs"
 """Where the image built from deploy/images/spark.Dockerfile has the jobs."""
-_SERIES, _TESTED = "4.2", ("4.2.0", "4.2.1")
+_TESTED = ("4.2.0", "4.2.1")
 _COLLECTOR = re.compile(r"-XX:\+Use(Serial|Parallel|G1|Z|Shenandoah)GC ?")
 
 
@@ -155,10 +155,10 @@ def _spark_home() -> Path:
     if not (named := os.environ.get("SPARK_HOME")):
         return installed_spark_home()
     home = Path(named)
-    if not _spark_version(home).startswith(f"{_SERIES}."):
+    if not _spark_version(home).startswith(f"{SPARK_SERIES}."):
         raise UsageError(
-            f"SPARK_HOME ({home}) does not contain Spark {_SERIES}: point it at that version, or unset it to use the"
-            " Spark installed with SluiceMQ."
+            f"SPARK_HOME ({home}) does not contain Spark {SPARK_SERIES}: point it at that version, or unset it"
+            " to use the Spark installed with SluiceMQ."
         )
     return home
 
