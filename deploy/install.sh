@@ -34,8 +34,7 @@ done
 ln -sfn "$(place sinks)/several.py" "$folder/jobs/sinks.py"
 ln -sfn "$(place routing)/replay/__main__.py" "$folder/jobs/replay.py"
 
-fetched=${SLUICEMQ_HOME:-$folder/fetched}
-SLUICEMQ_HOME=$fetched "$folder/bin/python" -P -m admin.stack.jars ${delta:+"$delta"}
-cp "$fetched"/jars/*/connector/*.jar "$folder/spark/jars/"
-[ -z "$delta" ] || cp "$fetched"/jars/*/delta/*.jar "$folder/spark/jars/"
+# An existing download cache may also hold other versions of these jars.
+SLUICEMQ_HOME=${SLUICEMQ_HOME:-$folder/fetched} "$folder/bin/python" -P -m admin.stack.jars ${delta:+"$delta"} \
+    --copy-to "$folder/spark/jars"
 rm -rf "$folder/fetched"

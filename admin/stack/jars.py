@@ -6,6 +6,7 @@ fetches them in advance, as `make venv` does. This module never imports PySpark.
 
 from __future__ import annotations
 
+import argparse
 import fcntl
 import hashlib
 import importlib.util
@@ -191,10 +192,17 @@ def main() -> int:
 
 
 def _prefetch() -> None:
-    ensure_jars()
+    parser = argparse.ArgumentParser(
+        prog="python -m admin.stack.jars", description="Download the missing jars."
+    )
+    parser.add_argument("extra", nargs="?", choices=["delta"], help="also those of Delta Lake")
+    parser.add_argument("--copy-to", type=Path, metavar="FOLDER", help="copy Spark's jars there")
+    arguments = parser.parse_args()
     broker_jars()
-    if sys.argv[1:] == ["delta"]:
-        delta_jars()
+    for_spark = connector_jars() + (delta_jars() if arguments.extra else [])
+    if arguments.copy_to:
+        for jar in for_spark:
+            shutil.copy(jar, arguments.copy_to / jar.name)
 
 
 if __name__ == "__main__":

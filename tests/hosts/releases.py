@@ -8,7 +8,7 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-from admin.stack.jars import DESCRIPTION, home
+from admin.stack.jars import DESCRIPTION
 from admin.stack.wheel import SOURCE, build_wheel, settings
 from tests.hosts.commands import run
 from tests.hosts.debian import CACHE
@@ -50,9 +50,8 @@ def install_previous():
 
 def _install(source, wheel, release, key):
     shutil.rmtree(OPT / release, ignore_errors=True)
-    variables = f"PYTHON={PYTHON}", f"SLUICEMQ_HOME={home()}"
     script = _deployment_files(source) / "install.sh"
-    _with_opt(*variables, "sh", script, f"/opt/{release}", wheel, "spark,postgresql,admin")
+    _with_opt(f"PYTHON={PYTHON}", "sh", script, f"/opt/{release}", wheel, "spark,postgresql,admin")
     _copy_deployment_files(source, release)
     (OPT / release / key).touch()
 
@@ -79,5 +78,5 @@ def _copy_deployment_files(source, release):
 def _with_opt(*command):
     """A virtual environment works only at the path where it was made."""
     OPT.mkdir(parents=True, exist_ok=True)
-    script = 'umask 022; mount --bind "$0" /opt; exec env -u PYTHONPATH "$@"'
+    script = 'umask 022; mount --bind "$0" /opt; exec env -u PYTHONPATH -u SLUICEMQ_HOME "$@"'
     run("unshare", "--mount", "sh", "-ec", script, OPT, *command, cwd="/")

@@ -28,6 +28,8 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (fetched / "jars").mkdir(parents=True)
     for jars in (ensure_jars(), delta_jars()[0].parents[1]):  # as if they had been fetched
         (fetched / "jars" / jars.name).symlink_to(jars)
+    (fetched / "jars/earlier/connector").mkdir(parents=True)
+    (fetched / "jars/earlier/connector/spark-sql-kafka-0-10_2.13-4.0.0.jar").touch()
     environment = {
         "PATH": os.environ["PATH"],
         "PYTHON": sys.executable,
@@ -93,7 +95,8 @@ def test_spark_defaults_are_installed(installed: Path) -> None:
 
 def test_spark_home_includes_the_kafka_connector(installed: Path) -> None:
     assert os.access(installed / "spark/bin/spark-submit", os.X_OK)
-    assert list((installed / "spark/jars").glob("spark-sql-kafka-*.jar"))
+    [connector] = (installed / "spark/jars").glob("spark-sql-kafka-*.jar")
+    assert connector.name.endswith(f"-{pyspark.__version__}.jar"), "and no other from the download cache"
     assert list((installed / "spark/jars").glob("spark-core_*.jar"))
 
 
