@@ -67,7 +67,7 @@ def broker_jars() -> list[Path]:
 
 def connector_jars(spark: str | None = None) -> list[Path]:
     """Return the jars for `spark.jars` of a Spark version, by default PySpark's; downloads them if needed."""
-    if spark is None or spark == _pyspark_version():
+    if spark is None or spark == _connector_version():
         return sorted((ensure_jars() / "connector").glob("*.jar"))
     folder = _ensure(DESCRIPTION, ("connector",), {SPARK_VERSION: spark})
     return sorted((folder / "connector").glob("*.jar"))
@@ -97,12 +97,12 @@ def ensure_jars() -> Path:
     Raises:
         AdminError: The download failed, or the cache folder cannot be written.
     """
-    return _ensure(DESCRIPTION, ("broker", "connector"), {SPARK_VERSION: _pyspark_version()})
+    return _ensure(DESCRIPTION, ("broker", "connector"), {SPARK_VERSION: _connector_version()})
 
 
 @cache
-def _pyspark_version() -> str:
-    """The installed version if the jobs run on it, or else the default."""
+def _connector_version() -> str:
+    """PySpark's version if the jobs run on its series, or else that of `ivy.xml`."""
     try:
         installed = version("pyspark")
     except PackageNotFoundError:

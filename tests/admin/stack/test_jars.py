@@ -13,7 +13,7 @@ def test_the_connector_follows_only_a_patch_release(installed, connector, monkey
     fetched = []
     monkeypatch.setenv("SLUICEMQ_HOME", str(tmp_path))
     monkeypatch.setattr(jars, "version", lambda _: installed)
-    monkeypatch.setattr(jars, "_pyspark_version", jars._pyspark_version.__wrapped__)
+    monkeypatch.setattr(jars, "_connector_version", jars._connector_version.__wrapped__)
     monkeypatch.setattr(jars, "_fetch", lambda description, *_: fetched.append(description))
     jars.ensure_jars()
     assert f'name="spark-sql-kafka-0-10_2.13" rev="{connector}"' in fetched[0]
