@@ -243,12 +243,7 @@ class Roamer:
         flows = self._flows if self.plan.is_persistent else None
         client = self._latest = Client(self._connect_packet(connection, keep_alive), self._receive, flows)
         await self._dial(client, connection)
-        # Cancelling the wait instead could miss a simultaneous CONNACK, and the messages resent after it.
-        timeout = asyncio.get_running_loop().call_later(self._timeout(), client.drop)
-        try:
-            await client.connected
-        finally:
-            timeout.cancel()
+        await await_connack(client, self._timeout())
         return client
 
     async def _stay(self, client: Client) -> None:
@@ -322,3 +317,17 @@ def record_arrival(
     )
     if message and not packet.retain:
         message.delivered_at = min(message.delivered_at, now)
+
+
+async def await_connack(client: Client, seconds: float) -> None:
+    """Drop the connection if it has no CONNACK after this time.
+
+    Cancelling the wait instead could miss a simultaneous CONNACK, and the messages resent after it.
+
+    Raises:
+        ConnectionLostError: It was dropped, or the node closed or refused it.
+    """
+    await asyncio.wait([client.connected], timeout=seconds)
+    if not client.connected.done():
+        client.drop()
+    await client.connected
