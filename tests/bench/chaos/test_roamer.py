@@ -1,3 +1,5 @@
+"""How a chaos client waits for its CONNACK."""
+
 import asyncio
 import socket
 
