@@ -110,9 +110,9 @@ async def raw_connection(
             pass  # the gateway closed first, with bytes of ours unread
 
 
-async def let_time_pass(address: MqttAddress) -> None:
-    """Wait 1.5 s on the gateway's clock, by letting a keep alive of one second expire."""
-    async with raw_connection(address, 4, keep_alive=1) as silent:
+async def let_time_pass(address: MqttAddress, keep_alive: int = 1) -> None:
+    """Wait one and a half times so many seconds on the gateway's clock, by letting a keep alive expire."""
+    async with raw_connection(address, 4, keep_alive=keep_alive) as silent:
         assert await silent.until_end() == b""
 
 

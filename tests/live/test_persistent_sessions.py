@@ -218,7 +218,7 @@ async def test_the_session_expires(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
-    async with device(gw1, client_id, V5, session_expiry_interval=2) as here:
+    async with device(gw1, client_id, V5, session_expiry_interval=60) as here:
         await here.subscribe(topic, 1)
         await here.leave()
     async with device(gw2, client_id, V5, session_expiry_interval=1) as here:

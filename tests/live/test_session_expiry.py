@@ -16,6 +16,10 @@ from tests.live.raw import let_time_pass
 pytestmark = pytest.mark.integration
 
 FOR_EVER = 0xFFFF_FFFF
+SHORT = 4
+"""Seconds of expiry within which a client gets to another node, also on a busy machine."""
+OUTLASTING = 3
+"""A keep alive that ends after `SHORT`."""
 FIN, CUT, GOODBYE = "FIN", "cut", "DISCONNECT"
 
 
@@ -37,16 +41,16 @@ async def test_expiry_starts_at_disconnect(
 ) -> None:
     """The expiry interval starts at the disconnect; after it, the session and its messages are gone."""
     publisher = await connect(gw1)
-    async with device(gw1, client_id, V5, session_expiry_interval=1) as here:
+    async with device(gw1, client_id, V5, session_expiry_interval=SHORT) as here:
         await here.subscribe(topic, 1)
-        await let_time_pass(gw1)
+        await let_time_pass(gw1, OUTLASTING)
         await end(here, how)
-    async with device(gw2, client_id, V5, session_expiry_interval=1) as here:
+    async with device(gw2, client_id, V5, session_expiry_interval=SHORT) as here:
         assert here.session_present
         await publisher.publish(topic, "in time")
         assert await here.take(1) == ["in time"]
         await end(here, how)
-    await let_time_pass(gw1)
+    await let_time_pass(gw1, OUTLASTING)
     await publisher.publish(topic, "for nobody")
     async with device(gw1, client_id, V5) as here:
         assert not here.session_present
@@ -62,12 +66,12 @@ async def test_the_last_connect_sets_the_expiry(
     gw1: MqttAddress, gw2: MqttAddress, client_id: str, expiry: int, how: str
 ) -> None:
     """A resumed session takes the new connection's expiry interval."""
-    async with device(gw1, client_id, V5, session_expiry_interval=1) as here:
+    async with device(gw1, client_id, V5, session_expiry_interval=SHORT) as here:
         await end(here, how)
     async with device(gw2, client_id, V5, session_expiry_interval=expiry) as here:
         assert here.session_present
         await end(here, how)
-    await let_time_pass(gw1)
+    await let_time_pass(gw1, OUTLASTING)
     async with device(gw1, client_id, V5, session_expiry_interval=0) as here:
         assert here.session_present == (expiry == FOR_EVER)
 

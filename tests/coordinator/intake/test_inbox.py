@@ -41,7 +41,7 @@ def committed(cluster, topic):
         publish_record.decode(record.key(), record.value(), record.headers())
         for partition, end in offsets.ends(topic).items()
         for record in ranges.records(topic, partition, 0, end)
-        if not record.key().startswith((PROBE_KEY.encode(), b"$SYS/brokers"))
+        if not record.key().startswith((PROBE_KEY.encode(), b"$SYS/broker"))
     ]
 
 
