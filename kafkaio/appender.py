@@ -3,9 +3,10 @@
 librdkafka reports deliveries only when polled, and a polling thread would take the GIL from the loop once per record.
 So the loop polls: every millisecond while a report is due, and never otherwise.
 
-The producer lingers, so that the records of one loop iteration share a request. Otherwise librdkafka sends the first
-ones singly, and then spins until Kafka answers, because it adds no request to a partition with five records in flight.
-Under light load, the loop ends the linger by flushing for a millisecond.
+librdkafka adds no request to a partition with five records in flight. If it has more for that partition, its thread
+spins until Kafka answers. So the producer lingers, and the records of one loop iteration share a request. Under light
+load, the loop ends the linger by flushing for a millisecond. On a long link that is not enough: there, the records for
+an edge's uplink wait here until the producer can send them.
 """
 
 from __future__ import annotations
@@ -35,6 +36,9 @@ Durable = Callable[[KafkaError | None, Message], None]
 _TICK = 0.001  # seconds between polls; an acknowledgement waits half of it on average
 _LINGER_MS = 3  # the loop appends several hundred records in this time
 _LIGHT_LOAD = 100  # pending records; with fewer, lingering would limit a publisher that waits for its window
+_BLOCKING = 5  # records in flight, after which librdkafka sends no more to their partition
+_LONG_LINK = 0.01  # seconds of a round trip; the linger covers much of a shorter one
+_MOST_GATHERED = 1_000  # records; handing more to the producer at once would delay the loop
 _CLOSE = 5.0  # seconds for the last records
 _SAMPLE = 1.0  # seconds between measurements of the round trip
 
@@ -53,11 +57,16 @@ class Appender:
         max_record_bytes: int = MAX_PUBLISH_RECORD_BYTES,
         overrides: Config | None = None,
         timestamp: Callable[[], int] = epoch_ms,
+        *,
+        has_one_partition: bool = False,
     ) -> None:
         """Connect. `on_fatal` is called once, in the loop, if the producer fails for good or a callback raises.
 
         `timestamp` dates the records of each loop iteration, and Kafka's retention counts from that.
+        `has_one_partition` lets `enqueue` gather records on a long link. With several partitions, that would make
+        each wait for the others.
         """
+        self._has_one_partition, self._is_gathering = has_one_partition, False
         self._timestamp, self._at_ms = timestamp, 0
         self.failure: Exception | None = None
         """What ended the appender, if anything did."""
@@ -114,6 +123,12 @@ class Appender:
         """
         self._overflow.append((topic, value, key, headers, durable, partition))
         if len(self._overflow) == 1:
+            self._is_gathering = self._has_one_partition and self._round_trip.seconds > _LONG_LINK
+            if not self._is_gathering:
+                self._drain_overflow()
+            elif self._timer is None:
+                self._tick_soon()
+        elif self._is_gathering and len(self._overflow) >= _MOST_GATHERED:
             self._drain_overflow()
 
     def when_room(self, resume: Callable[[], None]) -> None:
@@ -148,7 +163,7 @@ class Appender:
         self, topic: str, value: bytes | None, key: bytes, headers: Headers, durable: Durable, partition: int
     ) -> None:
         if not self._has_new_records:
-            self._at_ms = self._timestamp()
+            self._at_ms, self._has_new_records = self._timestamp(), True
             self._tick_soon()
         if self._is_sample_due:
             self._is_sample_due, durable = False, partial(self._observe, durable)
@@ -170,6 +185,7 @@ class Appender:
         durable(error, record)
 
     def _drain_overflow(self) -> None:
+        self._is_gathering = False
         while self._overflow and self.failure is None:
             topic, value, key, headers, durable, partition = self._overflow[0]
             try:
@@ -185,7 +201,7 @@ class Appender:
             self._reported_at = self._loop.time()  # nothing was due before
         else:
             self._timer.cancel()
-        self._has_new_records, self._timer = True, self._loop.call_soon(self._tick)
+        self._timer = self._loop.call_soon(self._tick)
 
     def _tick(self) -> None:
         is_new, self._has_new_records = self._has_new_records, False
@@ -209,12 +225,15 @@ class Appender:
                 self._producer.flush(_TICK)  # a shorter one would end before librdkafka's threads notice it
             else:
                 self._producer.poll(0)
+            if self._is_gathering and len(self._producer) < _BLOCKING:
+                self._drain_overflow()
             # What a poll returns includes connection errors and log lines, which are no progress.
             if (reported := self._produced - len(self._producer)) <= self._reported:
                 return
             self._reported, self._reported_at = reported, self._loop.time()
             self._watch.reset()
-            self._drain_overflow()
+            if not self._is_gathering:
+                self._drain_overflow()
             ready, self._waiting = self._waiting, []
             for resume in ready:
                 resume()

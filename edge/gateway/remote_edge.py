@@ -16,12 +16,10 @@ from edge.gateway.link.downlinks import skip_to_ends
 from edge.gateway.link.join_checks import check_cluster, check_edge_access, duplicate_node, edge_downlinks
 from edge.gateway.link.lease import Lease
 from edge.gateway.link.remote import RemoteLink, Superseded
-from edge.gateway.link.tuning import producer_settings
+from edge.gateway.link.tuning import uplink_appender
 from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.appender import Appender
 from kafkaio.role_topics import create_edge_topics
-from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.kafka.timeouts import round_trip
 from telemetry.counters import Counters
 from telemetry.node.indicators import Indicators
@@ -47,9 +45,7 @@ class RemoteEdge:
         self._messages, self._control = edge_downlinks(config)
         skip_to_ends(kafka, self._messages, self._control)
         self._clock = ClusterClock(round_trip(kafka))
-        self._appender = Appender(
-            kafka, on_fatal, LARGEST_RECORD_BYTES, producer_settings(kafka), self._clock.record_timestamp
-        )
+        self._appender = uplink_appender(kafka, on_fatal, self._clock)
         self._link = RemoteLink(topics, node, self._incarnation, self._appender, self._control)
         self._shutdown = AsyncExitStack()
         if on_fatal is not None:

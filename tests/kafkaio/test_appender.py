@@ -4,6 +4,7 @@ import asyncio
 import json
 import time
 from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import Producer
@@ -77,6 +78,24 @@ async def test_only_new_records_under_light_load_make_the_loop_wait(
     await eventually(lambda: calls.count("poll") > 10, "polls")
     assert calls.count("flush") == flushes
     appender.close(0)
+
+
+@pytest.mark.parametrize("records", [20, 2_500])
+async def test_on_a_long_link_records_wait_outside_a_producer_that_cannot_send_them(brokers, records):
+    """Inside it, they would make its thread spin."""
+    appender = Appender(brokers.bootstrap, has_one_partition=True)
+    assert await send(appender.enqueue, b"first") == 0
+    appender._round_trip = Mock(seconds=0.08, request_seconds=10, limit=lambda seconds: seconds)
+    brokers.slow_down(300)
+    reports = [send(appender.enqueue, b"x") for _ in range(5)]
+    while len(appender._producer) < 5:  # noqa: ASYNC110 - the next iterations hand them over
+        await asyncio.sleep(0)
+    reports += [send(appender.enqueue, b"y") for _ in range(records)]
+    assert (len(appender._overflow), appender.pending) == (records % 1_000, 5 + records)
+    assert await asyncio.gather(*reports) == list(range(1, 6 + records))
+    last = send(appender.enqueue, b"z")
+    appender.close()
+    assert last.result() == 6 + records
 
 
 async def test_records_keep_their_order_through_a_full_queue(brokers, monkeypatch):

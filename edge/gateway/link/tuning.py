@@ -1,15 +1,24 @@
-"""librdkafka settings for a slow or metered link. They trade a slower broker failover for little idle traffic."""
+"""Kafka clients' settings for a slow or metered link. They trade a slower broker failover for little idle traffic."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
+from edge.gateway.link.clock import ClusterClock
 from kafkaio import KafkaConnection
+from kafkaio.appender import Appender
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 
-def producer_settings(kafka: KafkaConnection) -> dict[str, Any]:
-    """Overrides for the uplink."""
-    return _shared(kafka) | {"compression.type": kafka.compression or "lz4"}
+def uplink_appender(
+    kafka: KafkaConnection, on_fatal: Callable[[Exception], None] | None, clock: ClusterClock
+) -> Appender:
+    """The appender for an edge's uplink."""
+    settings = _shared(kafka) | {"compression.type": kafka.compression or "lz4"}
+    return Appender(
+        kafka, on_fatal, LARGEST_RECORD_BYTES, settings, clock.record_timestamp, has_one_partition=True
+    )
 
 
 def consumer_settings(kafka: KafkaConnection) -> dict[str, Any]:

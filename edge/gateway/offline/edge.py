@@ -19,16 +19,14 @@ from edge.gateway.link.downlinks import skip_to_ends
 from edge.gateway.link.join_checks import check_cluster, check_edge_access, duplicate_node, edge_downlinks
 from edge.gateway.link.lease import Lease
 from edge.gateway.link.remote import Superseded
-from edge.gateway.link.tuning import producer_settings
+from edge.gateway.link.tuning import uplink_appender
 from edge.gateway.offline.link import SpoolingLink
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.settings.config import GatewayConfig
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink
 from edge.gateway.threads import to_daemon_thread
-from kafkaio.appender import Appender
 from kafkaio.role_topics import create_edge_topics
-from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.kafka.errors import KafkaIOError, KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
 from telemetry.counters import Counters
@@ -63,9 +61,7 @@ class SpoolingEdge:
         self.spool = Spool(directory, config.node, config.spool_max_bytes, config.spool_qos2, on_fatal)
         self._round_trip = round_trip(kafka)
         clock = ClusterClock(self._round_trip)
-        self._appender = Appender(
-            kafka, on_fatal, LARGEST_RECORD_BYTES, producer_settings(kafka), clock.record_timestamp
-        )
+        self._appender = uplink_appender(kafka, on_fatal, clock)
         self._link = SpoolingLink(config.topics, config.node, self._appender, control, self.spool)
         self._lease = Lease(self._link, config.lease, clock, self._round_trip)
         self._context = EdgeContext(
