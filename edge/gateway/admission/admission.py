@@ -1,6 +1,6 @@
 """Keeps accepted sockets unread until the node is ready for their CONNECT.
 
-A waiting socket costs its descriptor and about 300 bytes. Only so many are in their handshake as will soon get a place.
+A waiting socket costs its descriptor and about 300 bytes. Only so many are in their handshake as there are free places.
 """
 
 from __future__ import annotations
@@ -153,14 +153,16 @@ class ConnectAdmission:
             self.turn_away(oldest)
 
     def _can_open(self, now: float) -> bool:
-        """Handshakes fill the queue of CONNECTs to half the limit.
+        """Handshakes begin only for free places, up to half the limit at a time.
 
-        Each slow one allows one more, so that neither distant nor stalling clients keep others out. That has a bound,
-        because the handshakes may be slow for their number.
+        Places come free in batches, and a CONNECT that has waited for the next one has used up much of its client's
+        patience. Each slow handshake allows one more, so that neither distant nor stalling clients keep others out.
+        That has a bound, because the handshakes may be slow for their number.
         """
         limit, queued = self._connects.limit.value, self._connects.in_turn
         extra = min(len(self._slow_handshakes), _MOST_EXTRA * limit) if queued < limit // 2 else 0
-        return len(self._handshakes) + queued < limit // 2 + extra and not self._rate.wait(now)
+        room = min(limit - self._connects.in_progress, limit // 2)
+        return len(self._handshakes) + queued < room + extra and not self._rate.wait(now)
 
     def _open_some(self, now: float) -> None:
         most, most_closed = _PER_ITERATION, _CLOSED_PER_ITERATION

@@ -30,7 +30,7 @@ _LOOP_DELAY = 0.1  # seconds; the longest in a round
 _BASE_FACTOR = 1.5  # the base time varies, and a distant Kafka needs room to raise the limit quickly
 # More is taken for other nodes' load. Without this bound, nodes would keep outbidding each other.
 _LONGEST_BASE, _MOST_ROUND_TRIPS = 1.0, 20
-_FEWEST_ROUND_TRIPS = 7  # of a connect; a storm can begin before any has been measured
+_FEWEST_ROUND_TRIPS = 7  # of a connect; Kafka can slow down after the base time was measured
 _LARGEST_STEP = 2.0  # factor by which one round changes the limit
 _ROUND = 1.0  # seconds after which a round ends with the samples that it has
 _QUIET = 5.0  # seconds without a connect; the next storm may be of a more expensive kind
@@ -55,17 +55,20 @@ class ConnectLimit:
     def target(self) -> float:
         """Seconds that the median connect should take."""
         queueing = _QUEUEING if self.value > _SMALL_LIMIT else _QUEUEING_IF_SMALL
-        return _BASE_FACTOR * self._base + self._tolerance * queueing
+        return self._without_queueing + self._tolerance * queueing
 
     @property
     def longest_hold(self) -> float:
         """Seconds after which a connect counts as stuck, for example behind a lost node, and makes room for others."""
-        return _HOLD_FACTOR * (_BASE_FACTOR * self._base + _QUEUEING_IF_SMALL)
+        return _HOLD_FACTOR * (self._without_queueing + _QUEUEING_IF_SMALL)
+
+    @property
+    def _without_queueing(self) -> float:
+        return _BASE_FACTOR * max(self._base, self._round_trip.limit(0, _FEWEST_ROUND_TRIPS))
 
     def began(self, in_progress: int, now: float) -> None:
         """A connect has begun; `in_progress` includes it."""
         if in_progress == 1 and now - self._active_at > _QUIET:
-            self._base = max(self._base, self._round_trip.limit(0, _FEWEST_ROUND_TRIPS))
             self._tolerance = 1.0
             self._begin_round(INITIAL, now)
         self._peak, self._active_at = max(self._peak, in_progress), now

@@ -66,6 +66,16 @@ def test_many_edges_share_one_coordinator():
     assert duration < 2.5  # half of an impatient client's time
 
 
+def test_it_follows_a_kafka_that_slows_down_during_a_storm():
+    kafka = RoundTrip(10)
+    limit = ConnectLimit(kafka)
+    storm([limit], delay=0.02, per_second=500, seconds=5)
+    kafka.observe(0.2)
+    before = limit.value
+    storm([limit], delay=1.6, per_second=500, seconds=9, began_at=105)
+    assert limit.value > before  # a lower one would shorten no connect
+
+
 def test_it_recovers_from_an_outage():
     limit = new_limit()
     storm([limit], delay=20, per_second=500, seconds=200, patience=10)

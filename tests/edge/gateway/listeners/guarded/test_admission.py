@@ -58,7 +58,7 @@ class Node:
         return reader, writer
 
     async def fill(self):
-        """Take all places, and the room for CONNECTs that are next, so that further sockets wait unread."""
+        """Take all places, and let a few sockets wait."""
         for number in range(PLACES + PLACES // 2):
             await self.send(hello(f"first{number}"))
         await self.until_waiting(PLACES // 2)
@@ -106,6 +106,21 @@ async def test_only_so_many_connects_are_in_progress_and_all_get_in():
         for reader in readers:
             assert (await within(reader.readexactly(4)))[::3] == b"\x20\x00"
         assert node.state == admission.AdmissionState(limit=PLACES)
+
+
+async def test_places_that_come_free_together_go_to_the_newest_clients():
+    """No CONNECT is read in advance: it would wait as long as a connect takes, and then pass newer ones."""
+    async with open_node() as node:
+        for number in range(PLACES):
+            await node.send(hello(f"first{number}"))
+        await eventually(lambda: node.state.in_progress == PLACES, "all places are taken")
+        for number in range(20):
+            await node.send(hello(f"c{number}"))
+            await node.until_waiting(number + 1)
+        await eventually(lambda: not node.gateway.admission._sockets._recent, "all are overdue")
+        node.answer()
+        await eventually(lambda: len(node.started) == 2 * PLACES, "the next connects")
+        assert sorted(node.started[PLACES:]) == ["c16", "c17", "c18", "c19"]
 
 
 @pytest.mark.parametrize("proxied", [False, True])
