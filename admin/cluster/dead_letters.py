@@ -5,7 +5,7 @@ They are in the Kafka topic of a session that the worker subscribes to them. A l
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -32,6 +32,7 @@ from sluicemq.kafka.errors import KafkaIOError
 _LABEL = h.USER_PROPERTY + DEAD_LETTER_PROPERTY
 _PARTS_WITHIN = 1_000  # offsets from a letter's first part to its last
 _STEP = 2_000  # offsets that are read at a time, going back
+_REPEATS_WITHIN = 2_000  # offsets from a letter to the router's repeat; beyond that, a list may have both
 _BATCH = 100  # letters that are in memory during a resend; each may have a megabyte
 _KEY = b"%d" % RESENT_SOURCE
 
@@ -85,7 +86,7 @@ class DeadLetters:
                 )
             return range(self._offsets.starts(self._topic, 1)[0], self._offsets.end(self._topic))
 
-    def between(self, start: int = 0, end: int | None = None) -> Iterator[DeadLetter]:
+    def between(self, start: int = 0, end: int | None = None) -> Generator[DeadLetter, None, None]:
         """Oldest first, from one offset to before another."""
         kept = self.offsets()
         return self._read(
@@ -96,8 +97,9 @@ class DeadLetters:
         """Newest first, without their content."""
         kept = self.offsets()
         for stop in range(kept.stop if end is None else min(end, kept.stop), kept.start, -_STEP):
-            letters = self._read(max(kept.start, stop - _STEP), stop, kept.stop)
-            yield from reversed([one.without_content() for one in letters])
+            start = stop - _STEP
+            letters = self._read(max(kept.start, start - _REPEATS_WITHIN), stop, kept.stop)
+            yield from reversed([one.without_content() for one in letters if (one.offset or 0) >= start])
 
     def since(self, at_ms: int) -> Iterator[DeadLetter]:
         """Oldest first, from a time on."""
@@ -162,7 +164,7 @@ class DeadLetters:
                 )
             raise KafkaException(errors[0])
 
-    def _read(self, start: int, stop: int, end: int) -> Iterator[DeadLetter]:
+    def _read(self, start: int, stop: int, end: int) -> Generator[DeadLetter, None, None]:
         """The letters that begin before `stop`."""
         with self._kafka_errors():
             records = self._ranges.records(self._topic, 0, start, min(end, stop + _PARTS_WITHIN))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from itertools import islice
 from typing import Annotated
 
@@ -17,7 +18,7 @@ from admin.cluster.dead_letters import DeadLetter
 
 router = APIRouter(prefix="/integrations/{name}/dead-letters", tags=["dead letters"])
 
-RESENT_OFFSETS = 20_000
+MOST_RESENT = 20_000
 """For each request, which then takes a few seconds."""
 _MAX_OFFSET = (1 << 63) - 1
 
@@ -120,10 +121,10 @@ def resend_dead_letters(
     """Append dead letters to their integration's queue, oldest first. No other subscriber gets them."""
     letters = cluster.dead_letters(name)
     kept = letters.offsets()
-    start = max(wanted.from_offset, kept.start)
     end = kept.stop if wanted.to_offset is None else min(wanted.to_offset, kept.stop)
-    stop = min(end, start + RESENT_OFFSETS)
-    count = letters.resend(letters.between(start, stop))
-    return ResentModel(
-        count=count, remaining=OffsetRange(from_offset=stop, to_offset=end) if stop < end else None
-    )
+    with closing(letters.between(wanted.from_offset, end)) as found:
+        count = letters.resend(islice(found, MOST_RESENT))
+        following = next(found, None)  # a request that starts at a letter recognizes the router's repeats
+    if following is None or following.offset is None:
+        return ResentModel(count=count, remaining=None)
+    return ResentModel(count=count, remaining=OffsetRange(from_offset=following.offset, to_offset=end))

@@ -11,10 +11,14 @@ import pytest
 from admin.api.routes import dead_letters as routes
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
+from contracts import integration_session
 from contracts.dead_letter import Document
 from edge.mqtt.properties import Properties
 from identity.audit import AuditTrail
 from identity.database import open_database
+from kafkaio.offsets import Offsets
+from kafkaio.producing import BatchWriter
+from kafkaio.ranges import RangeReader
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
@@ -34,6 +38,15 @@ def command(stack):
 
 async def listed(command, name, *flags):
     return [json.loads(line) for line in (await command("list", name, "--json", *flags)).splitlines()]
+
+
+def route_again(stack, name):
+    """Repeat an integration's dead letters, as a router does that starts again from an earlier position."""
+    topic = stack.topics.application(integration_session.dead_letters_client_id(name))
+    records = list(RangeReader(stack.kafka).records(topic, 0, 0, Offsets(stack.kafka).end(topic)))
+    with closing(BatchWriter(stack.kafka)) as writer, writer.batch() as produce:
+        for record in records:
+            produce(topic, record.value(), record.key(), headers=record.headers())
 
 
 async def test_a_resend_keeps_the_message_and_reaches_nobody_else(
@@ -87,7 +100,7 @@ async def test_a_resend_keeps_the_message_and_reaches_nobody_else(
 
 
 async def test_the_api_pages_and_resends_any_number(stack, connect, topic, unique, tmp_path, monkeypatch):
-    monkeypatch.setattr(routes, "RESENT_OFFSETS", 1_000)
+    monkeypatch.setattr(routes, "MOST_RESENT", 1_000)
     name, peer, numbers = (
         unique("many"),
         await connect(stack.mqtt[0]),
@@ -118,6 +131,8 @@ async def test_the_api_pages_and_resends_any_number(stack, connect, topic, uniqu
             await asyncio.gather(*(peer.publish(topic, number) for number in numbers))
             await eventually(lambda: stats.dead_letters == len(numbers), "the dead letters", 120)
             await eventually(lambda: len(all_pages()) == len(numbers), "the list")
+            await asyncio.to_thread(route_again, stack, name)
+            assert len(all_pages()) == len(numbers)
             newest = routes.read_dead_letter(name, all_pages()[0].offset, None, cluster)
             assert (newest.payload.text, newest.topic) == (numbers[-1], topic)
             endpoint.answer = lambda _request: 200
