@@ -20,6 +20,7 @@ log = logging.getLogger(__name__)
 QUERY_ROUND_TRIPS = 12
 """Kafka requests in series from an edge's query to its answer, including the coordinator's previous transaction."""
 _PROMPT = 5.0  # seconds for an answer on a quick Kafka
+_QUICK = 1.0  # after a slower answer, the edge asks again with its next heartbeat
 _INTERVAL = 600.0  # seconds, in which a quartz drifts by some 30 ms
 _NO_TIMESTAMP = -1  # Kafka's value for a record without one
 _NOTABLE_MS = 5_000
@@ -43,7 +44,7 @@ class ClusterClock:
     @property
     def prompt_seconds(self) -> float:
         """A slower answer says too little about the present."""
-        return _PROMPT if self._kafka is None else self._kafka.limit(_PROMPT, QUERY_ROUND_TRIPS)
+        return self._limit(_PROMPT)
 
     def epoch_ms(self, at: float) -> int:
         """Convert a `time.monotonic` value; 0 if the cluster's time is unknown.
@@ -66,13 +67,16 @@ class ClusterClock:
 
         def answered(answer: asyncio.Future[ClusterInfo]) -> None:
             waited, prompt = time.monotonic() - asked_at, self.prompt_seconds
-            if answer.cancelled() or waited > prompt:
+            is_slow = waited > self._limit(_QUICK)
+            if answer.cancelled() or is_slow:
                 self._due_at = asked_at
             if answer.cancelled():
                 return
             if now_ms := answer.result().now_ms:
-                if waited <= prompt:
-                    self._offset = now_ms / 1_000 - asked_at
+                offset = now_ms / 1_000 - asked_at  # too large by up to `waited`
+                has_better = is_slow and self._offset is not None and 0 <= offset - self._offset <= waited
+                if waited <= prompt and not has_better:
+                    self._offset = offset
                 if waited <= prompt or not self._has_answer:  # a late answer is better than none
                     self._correct(now_ms, min(waited, prompt))
             self._has_answer = True
@@ -80,6 +84,9 @@ class ClusterClock:
         answer = ask(link, DescribeCluster())
         answer.add_done_callback(answered)
         return answer
+
+    def _limit(self, seconds: float) -> float:
+        return seconds if self._kafka is None else self._kafka.limit(seconds, QUERY_ROUND_TRIPS)
 
     def _correct(self, now_ms: int, max_age: float) -> None:
         wall_clock.set_cluster_time(now_ms, round(max_age * 1_000))

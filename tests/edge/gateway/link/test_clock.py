@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from types import SimpleNamespace
 
 import pytest
 
@@ -20,9 +21,19 @@ def own_wall_clock(monkeypatch):
     monkeypatch.setattr(wall_clock, "_booted_at", None)
 
 
-async def answer(clock, ahead_ms):
+@pytest.fixture
+def seconds(monkeypatch):
+    """Both clocks of the edge, which only the test advances."""
+    now = SimpleNamespace(value=1_000.0)
+    monkeypatch.setattr(clock_module, "time", SimpleNamespace(monotonic=lambda: now.value))
+    monkeypatch.setattr(wall_clock, "machine_ms", lambda: round(1_000 * now.value))
+    return now
+
+
+async def answer(clock, ahead_ms, on_its_way=lambda: None):
     link = FakeLink(is_remote=True)
     answered = clock.synchronize(link)
+    on_its_way()
     [(_, deliver)] = link.unanswered
     deliver(ClusterInfo(True, 1, False, wall_clock.machine_ms() + ahead_ms))
     await answered
@@ -53,6 +64,7 @@ async def test_a_clock_is_used_while_it_is_right(monkeypatch):
 
 async def test_only_the_first_of_the_late_answers_counts(monkeypatch):
     monkeypatch.setattr(clock_module, "_PROMPT", 0.0)
+    monkeypatch.setattr(clock_module, "_QUICK", 0.0)
     kafka = RoundTrip(10)
     clock = ClusterClock(kafka)
     await answer(clock, HOUR_MS)
@@ -65,3 +77,19 @@ async def test_only_the_first_of_the_late_answers_counts(monkeypatch):
     kafka.observe(2.1)  # on a slow Kafka they are not late
     await answer(clock, 2 * HOUR_MS)
     assert (clock.record_timestamp(), clock.is_due) == (near(2 * HOUR_MS), False)
+
+
+async def test_the_edge_asks_until_an_answer_is_quick_and_keeps_the_best_meanwhile(seconds):
+    clock = ClusterClock()
+
+    async def error_ms(query_seconds, ahead_ms=0):
+        await answer(clock, ahead_ms, lambda: setattr(seconds, "value", seconds.value + query_seconds))
+        return clock.epoch_ms(seconds.value) - wall_clock.machine_ms() - ahead_ms
+
+    assert (await error_ms(4), clock.is_due) == (4_000, True)
+    assert (await error_ms(2), clock.is_due) == (2_000, True)
+    assert (await error_ms(3), clock.is_due) == (2_000, True)
+    assert (await error_ms(0.25), clock.is_due) == (250, False)
+    assert (await error_ms(4), clock.is_due) == (250, True)
+    assert await error_ms(3, HOUR_MS) == 3_000  # as after a suspend
+    assert await error_ms(3, -HOUR_MS) == 3_000
