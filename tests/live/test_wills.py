@@ -87,7 +87,7 @@ async def test_a_takeover_publishes_the_will_once(
 
 @pytest.mark.roles("edge+combined")
 async def test_will_delay_timing(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
-    """All cases at once, each client coming back on another gateway."""
+    """Each client that comes back does so on another gateway."""
     loop = asyncio.get_running_loop()
     names = "abcdef"
 
@@ -104,20 +104,23 @@ async def test_will_delay_timing(connect: Connecting, gw1: MqttAddress, gw2: Mqt
 
     watcher = await connect(gw2)
     await watcher.subscribe(*(f"{topic}/{name}" for name in names), qos=1)
-    cases = {"a": (60, 3), "b": (60, 4), "c": (60, 60), "d": (0, 60), "e": (2, 60)}
+    cases = {"a": (60, 8), "b": (60, 9), "c": (600, 600), "d": (0, 600), "e": (2, 600), "f": (0, 600)}
     peers = {name: await willing(name, *times) for name, times in cases.items()}
-    taken_over = await willing("f", 0, 60)
-    began_at = loop.time()
-    for peer in peers.values():
-        peer.client.drop()
-    assert (await again("a")).client.connected.result().session_present
+
+    for name in "cd":
+        peers[name].client.drop()
     assert not (await again("f")).client.connected.result().session_present
-    assert await taken_over.client.ended == 0x8E
+    assert await peers["f"].client.ended == 0x8E
     assert not (await again("c", clean_start=True)).client.connected.result().session_present
     at_once = await watcher.take(3)
     assert sorted(message.topic[-1] for message in at_once) == ["c", "d", "f"]
+
+    began_at = loop.time()
+    for name in "abe":
+        peers[name].client.drop()
+    assert (await again("a")).client.connected.result().session_present
     assert [message.topic[-1] for message in await watcher.take(2)] == ["e", "b"]
-    assert loop.time() - began_at > 3.5
+    assert loop.time() - began_at > 8.5
     for name in names:  # a fence for each will's topic
         await watcher.publish(f"{topic}/{name}", "end")
     assert await watcher.payloads(len(names)) == ["end"] * len(names)
