@@ -72,7 +72,9 @@ def _check_read(
     until = max(end for start, end in reception.held() if start <= subscribe.acknowledged_at)
     if until < min(due_at, clock.after(subscribe.acknowledged_at, IN_TRANSIT)):
         open_reads = sum(one.sent_at <= until < clock.after(one.sent_at, DUE) for one in reception.changes)
-        causes.append(subscriber.release(until, topics * open_reads))
+        end = subscriber.release(until, topics * open_reads)
+        # Equal causes share one bound, and the same end also releases live messages.
+        causes.append(end._replace(event=f"{end.event}, for retained copies"))
     for one in arrived(due_at):
         causes += replacing(evidence.health, one, current, event, 1)
     stored = [one for one in values if not _may_be_in_spool(evidence, one, asked_at)]

@@ -230,6 +230,12 @@ class TestRetained:
         traffic.client().receive(EVERYTHING).change("t", 1, 300).change("t", None, at)
         assert traffic.result() == result
 
+    def test_an_end_releases_a_copy_and_a_live_message_although_their_bounds_are_equal(self):
+        traffic = self.traffic()
+        traffic.messages[1:] = [Message("t", 1, 1, 100, ["gw1"], acknowledged_at=100.05, delivered_at=100.1)]
+        traffic.client("other", is_persistent=False).change("t", 1, 99).leave(101)
+        assert traffic.result() == (0, {Excuse.SESSION_ENDED: 2})
+
     @pytest.mark.parametrize(("queued", "result"), [(2, (0, {Excuse.HALF_QUEUE: 1})), (50, (1, {}))])
     def test_live_messages_overtake_the_copy_only_if_they_fill_half_the_queue(self, queued, result):
         traffic = self.traffic(queued=queued)
