@@ -1,4 +1,9 @@
-"""The plan: publishes ⋈ routes → routed records. The same for batch and stream, and for each trigger."""
+"""The plan: publishes ⋈ routes → routed records. The same for batch and stream, and for each trigger.
+
+Spark's generated code buffers all rows that one input row yields, each with a copy of the payload. An operator that has
+a lambda is left out of that code, and yields one row at a time. So every operator that multiplies rows must have a
+lambda (I24): the generators of rules and of candidates, and the join.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from contracts.drop_record import MISSING_TOPIC, OVERSIZE
 from contracts.kafka_topics import KafkaTopics
 from routing.columns.caching import built_once
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
-from routing.transforms.candidates import explode_candidates
+from routing.transforms.candidates import explode_candidates, route_key
 from routing.transforms.drops import Keep, uncounted
 from routing.transforms.publishes import has_room, read_publishes
 from routing.transforms.routed import ReroutedRange, address_records
@@ -111,7 +116,7 @@ def _targets(
     fences_from: Mapping[int, int] | None,
 ) -> DataFrame:
     candidates = explode_candidates(messages.withColumn("few_hits", _few_hits()), shapes)
-    return join_routes(candidates, routes, kafka_topics, fences_from, "few_hits")
+    return join_routes(candidates, routes, kafka_topics, fences_from, "few_hits", route_key())
 
 
 @built_once

@@ -12,6 +12,7 @@ _SUBJECTS = {
     quotas.RETAINED_BYTES: "retained messages",
     quotas.DELAYED: "delayed messages",
     quotas.DELAYED_BYTES: "delayed messages",
+    quotas.WILL_BYTES: "large wills",
     quotas.SESSIONS: "sessions",
     quotas.APPLICATIONS: "APPLICATION sessions",
     quotas.SUBSCRIPTIONS: "subscriptions",

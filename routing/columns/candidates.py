@@ -1,11 +1,12 @@
 """Candidate keys: for a topic, the one filter of each shape that can match it (sluicemq.formats.topics.candidate_keys).
 
 Typical systems have a few shapes of moderate depth. Each gets its own expression, which compiles to Java code. Any
-others share one generic expression over a literal array of shapes: interpreted and slower, but of constant plan size.
+others share one generic expression over a literal array of shapes: interpreted and slower, but with few bytes each.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 
 from pyspark.sql import Column
@@ -18,6 +19,9 @@ MAX_COMPILED_SHAPES = 32
 """Each costs a few hundred bytes of Java code in one method, and the JVM compiles no method beyond 8,000."""
 MAX_COMPILED_DEPTH = 16
 """An expression's size is proportional to its shape's depth."""
+
+_SHAPES_DDL = "array<struct<depth:int,plus:array<bigint>,tail:boolean,leading:boolean>>"
+_WORD_BITS = 63  # of a positive bigint
 
 
 def split_shapes(shapes: Sequence[Shape]) -> tuple[list[Shape], list[Shape]]:
@@ -55,28 +59,39 @@ def candidate_of_shape(topic: Column, levels: Column, shape: Shape) -> Column:
 
 def candidates_of_shapes(topic: Column, levels: Column, shapes: Sequence[Shape]) -> Column:
     """The filters of any number of shapes, of any depth, that match a topic: an array without nulls."""
-    table = F.array(
-        *(
-            F.struct(
-                F.lit(shape.depth).alias("depth"),
-                F.expr(f"array({', '.join(map(str, shape.plus))})").cast("array<int>").alias("plus"),
-                F.lit(shape.tail).alias("tail"),
-                F.lit(shape.leading_wildcard).alias("leading"),
-            )
-            for shape in shapes
-        )
-    )
+    return F.transform(fitting_shapes(topic, levels, shapes), lambda shape: generic_candidate(levels, shape))
+
+
+def fitting_shapes(topic: Column, levels: Column, shapes: Sequence[Shape]) -> Column:
+    """The shapes that have a filter which matches a topic: an array of arguments for `generic_candidate`."""
+    rows = [
+        {"depth": one.depth, "plus": _bitmap(one.plus), "tail": one.tail, "leading": one.leading_wildcard}
+        for one in shapes
+    ]
+    # One literal, which the optimizer parses. An expression for each of thousands of shapes takes minutes to plan.
+    table = F.from_json(F.lit(json.dumps(rows, separators=(",", ":"))), _SHAPES_DDL)
     depth = F.size(levels)
 
     def fits(shape: Column) -> Column:
         enough = (depth == shape["depth"]) | (shape["tail"] & (depth > shape["depth"]))
         return enough & ~(shape["leading"] & is_unlisted(topic))
 
-    def candidate(shape: Column) -> Column:
-        head = F.transform(
-            F.slice(levels, F.lit(1), shape["depth"]),
-            lambda level, position: F.when(F.array_contains(shape["plus"], position), "+").otherwise(level),
-        )
-        return F.concat_ws("/", head, F.when(shape["tail"], F.lit("#")))
+    return F.filter(table, fits)
 
-    return F.transform(F.filter(table, fits), candidate)
+
+def generic_candidate(levels: Column, shape: Column) -> Column:
+    """The filter that matches a topic with these levels, for one of its `fitting_shapes`."""
+
+    def level_or_plus(level: Column, position: Column) -> Column:
+        word = F.get(shape["plus"], (position / _WORD_BITS).cast("int"))
+        return F.when(F.bit_get(word, position % _WORD_BITS) == 1, "+").otherwise(level)
+
+    head = F.transform(F.slice(levels, F.lit(1), shape["depth"]), level_or_plus)
+    return F.concat_ws("/", head, F.when(shape["tail"], F.lit("#")))
+
+
+def _bitmap(positions: Sequence[int]) -> list[int]:
+    words = [0] * (max(positions, default=-1) // _WORD_BITS + 1)
+    for position in positions:
+        words[position // _WORD_BITS] |= 1 << position % _WORD_BITS
+    return words

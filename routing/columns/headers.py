@@ -1,7 +1,7 @@
 """The record headers that the router reads and writes.
 
 The contracts fix their positions (`routes` is last, a probe's `node` first), because searching with a lambda would
-disable code generation for the whole plan. Only `qos` can be anywhere; it is looked up by name, if a route needs it.
+disable code generation for their operator. Only `qos` can be anywhere; it is looked up by name, if a route needs it.
 """
 
 from __future__ import annotations

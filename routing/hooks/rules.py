@@ -1,8 +1,8 @@
 """Rules derive an additional message, for another MQTT topic or an external Kafka topic.
 
-A rule is `SELECT … AS topic[, … AS payload][, … AS user_properties] FROM messages [WHERE …]`. All rules become one
-per-row expression, so one task writes a message and its derived messages in order. Rules never see derived messages,
-so they cannot loop.
+A rule is `SELECT … AS topic[, … AS payload][, … AS user_properties] FROM messages [WHERE …]`. A message is repeated
+for each rule that it matches, so one task writes it and its derived messages in order. Rules never see derived
+messages, so they cannot loop.
 """
 
 from __future__ import annotations
@@ -29,6 +29,9 @@ from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 _FORM = "write SELECT … AS topic, … AS payload FROM messages WHERE …"
 _PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits")
+_RULE = "_rule"
+"""The column with the index (`at`) of the rule that a row is for, and the `error` of its condition."""
+_NO_RULE = -1
 
 
 def apply_rules(
@@ -48,21 +51,26 @@ def apply_rules(
     """
     source = F.col(SOURCE)
     itself = F.struct(*(source[name].alias(name) for name in _PUBLISH), _kafka_route(None))
-    attempts = {
-        f"rule_{at}": attempt(
-            messages.sparkSession, _output(messages, rule), ~source["passes_by"] & condition
-        )
-        for at, (rule, condition) in enumerate(zip(rules, applies, strict=True))
-    }
+    spark, current = messages.sparkSession, F.col(_RULE)
+    conditions, attempts = {}, {}
+    for at, (rule, is_applied) in enumerate(zip(rules, applies, strict=True)):
+        selected, condition = _parts(messages, rule)
+        conditions[f"matches_{at}"] = attempt(spark, condition, ~source["passes_by"] & is_applied)
+        is_due = (current["at"] == at) & current["error"].isNull()
+        attempts[f"rule_{at}"] = attempt(spark, _output(messages, rule, selected), is_due)
     made = []
-    for rule, result in zip(rules, map(F.col, attempts), strict=True):
+    for at, (rule, result) in enumerate(zip(rules, map(F.col, attempts), strict=True)):
         row = F.when(result["value"].isNotNull(), _derived(rule, result["value"]))
         if reports_to is not None:
-            report = as_report(itself, f"rule {rule.name}", result["error"], F.lit(False), reports_to)
-            row = row.when(result["error"].isNotNull(), report)
+            error = F.coalesce(result["error"], F.when(current["at"] == at, current["error"]))
+            report = as_report(itself, f"rule {rule.name}", error, F.lit(False), reports_to)
+            row = row.when(error.isNotNull(), report)
         made.append(row)
-    attempted = messages.select(SOURCE, *(result.alias(name) for name, result in attempts.items()))
-    rows = attempted.select(F.explode(F.array(itself, *made)).alias("row")).where(F.col("row").isNotNull())
+    repeated = _repeat_for_rules(messages, conditions)
+    attempted = repeated.select(SOURCE, _RULE, *(result.alias(name) for name, result in attempts.items()))
+    # A generator of one row, because Spark would copy a plain projection into each later filter.
+    one = F.explode(F.array(F.coalesce(F.when(current["at"] == _NO_RULE, itself), *made)))
+    rows = attempted.select(one.alias("row")).where(F.col("row").isNotNull())
     is_made = F.col("partition") >= RULES
     kept = ~is_made | (
         F.coalesce(is_topic(F.col("topic")), F.lit(False)) & has_room(exact_guard, LARGEST_RECORD_BYTES)
@@ -80,6 +88,20 @@ def apply_rules(
     )
 
 
+def _repeat_for_rules(messages: DataFrame, conditions: dict[str, Column]) -> DataFrame:
+    """Add `_RULE`: a row for the message itself, then one for each attempted condition that holds or fails."""
+
+    def entry(at: int, error: Column) -> Column:
+        return F.struct(F.lit(at).alias("at"), error.alias("error"))
+
+    entries = [entry(_NO_RULE, F.lit(None))]
+    for at, tested in enumerate(map(F.col, conditions)):
+        entries.append(F.when(tested["value"] | tested["error"].isNotNull(), entry(at, tested["error"])))
+    listed = messages.withColumns(conditions).withColumn(_RULE, F.array(*entries))
+    # With a lambda, so that only one rule's output is in memory at a time (routing.pipeline).
+    return listed.withColumn(_RULE, F.explode(F.filter(_RULE, lambda one: one.isNotNull())))
+
+
 def _kafka_route(rule: Rule | None) -> Column:
     """The in-band route to a rule's Kafka topic, with the rule's name as the filter; null if it has none."""
     route = F.lit(None)
@@ -88,9 +110,8 @@ def _kafka_route(rule: Rule | None) -> Column:
     return route.cast(ROUTES_DDL.removeprefix("array<").removesuffix(">")).alias("kafka_route")
 
 
-def _output(messages: DataFrame, rule: Rule) -> Column:
-    """A struct of the rule's topic, value and headers; null if the rule does not match."""
-    selected, condition = _parts(messages, rule)
+def _output(messages: DataFrame, rule: Rule, selected: dict[str, Column]) -> Column:
+    """A struct of the rule's topic, value and headers."""
     wanted = messages.where(F.lit(True)).select(*selected.values())
     for field in wanted.schema.fields:
         kind_ = field.dataType.simpleString()
@@ -102,10 +123,7 @@ def _output(messages: DataFrame, rule: Rule) -> Column:
     if "user_properties" in selected:
         headers = with_properties(headers, selected["user_properties"])
     payload = F.coalesce(selected.get("payload", F.lit(b"")).cast("binary"), F.lit(b""))
-    return F.when(
-        condition,
-        F.struct(selected["topic"].alias("topic"), payload.alias("value"), headers.alias("headers")),
-    )
+    return F.struct(selected["topic"].alias("topic"), payload.alias("value"), headers.alias("headers"))
 
 
 def _derived(rule: Rule, output: Column) -> Column:

@@ -3,50 +3,78 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.columns.caching import built_once
-from routing.columns.candidates import candidate_of_shape, candidates_of_shapes, split_shapes
+from routing.columns.candidates import candidate_of_shape, fitting_shapes, generic_candidate, split_shapes
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.topics import Shape
-
-_HIT_DDL = ROUTES_DDL.removeprefix("array<").removesuffix(">")
 
 
 def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFrame:
     """Expand topic, hits → topic, filter, route_key, hit_kind, node. Drops `hits` and keeps the other columns.
 
-    Each message yields a row for its topic, one per shape (with a null filter if the topic does not fit), and one per
+    Each message yields a row for its topic, one per shape that fits the topic, and one per
     in-band route. An in-band row has a kind, a node and a null route key, so the join passes it through; the others
     have a null node. A route that is both in-band and in the table can yield a duplicate, which the consumer drops.
+
+    The rows are made one at a time (routing.pipeline).
     """
-    split, found, unpacked = _columns(frozenset(shapes), tuple(publishes.columns))
-    # A separate column: Spark does not eliminate common subexpressions in an explode, and would split once per level.
-    return publishes.withColumn("levels", split).withColumn("found", found).select(*unpacked)
+    columns = _columns(frozenset(shapes))
+    kept = [name for name in publishes.columns if name != "hits"]
+    # Separate columns, so that they are computed once and by generated code. The generator is interpreted.
+    listed = publishes.withColumn("levels", columns.levels).withColumn("found", columns.found)
+    return listed.select("*", columns.generator).select(*kept, *columns.unpacked)
 
 
 @built_once
-def _columns(shapes: frozenset[Shape], names: tuple[str, ...]) -> tuple[Column, Column, list[Column]]:
+def route_key() -> Column:
+    """A candidate's `route_key` from its other columns. A join on this spares the plan a copy of each row."""
+    return F.when(F.col("node").isNull(), F.col("filter"))
+
+
+class _Columns(NamedTuple):
+    levels: Column
+    found: Column
+    generator: Column
+    unpacked: list[Column]
+
+
+@built_once
+def _columns(shapes: frozenset[Shape]) -> _Columns:
     compiled, generic = split_shapes(list(shapes))
-    topic, levels, found = F.col("topic"), F.col("levels"), F.col("found")
+    topic, levels, filter, node = map(F.col, ("topic", "levels", "filter", "node"))
     keys = [topic, *(candidate_of_shape(topic, levels, shape) for shape in compiled)]
-    candidates = [F.array(*map(_candidate, keys))]
-    if generic:
-        candidates.append(F.transform(candidates_of_shapes(topic, levels, generic), _candidate))
     hits = F.coalesce("hits", F.array().cast(ROUTES_DDL))
-    unpacked = [
-        *(F.col(name) for name in names if name != "hits"),
-        found["filter"].alias("filter"),
-        F.when(found["node"].isNull(), found["filter"]).alias("route_key"),
-        found["kind"].alias("hit_kind"),
-        found["node"].alias("node"),
-    ]
-    return F.split(topic, "/"), F.explode(F.concat(*candidates, hits)), unpacked
+    found = F.concat(F.array_remove(F.array(*map(_candidate, keys)), _candidate(F.lit(None))), hits)
+    if generic:
+        # Their keys are made after the generator, because an array would hold the topic once for each shape.
+        nothing, shape = F.lit(None), F.col("shape")
+        rows = F.concat(
+            F.transform("found", lambda one: F.struct(one.alias("one"), nothing.alias("shape"))),
+            F.transform(
+                fitting_shapes(topic, levels, generic),
+                lambda one: F.struct(nothing.alias("one"), one.alias("shape")),
+            ),
+        )
+        generator, kind, node = F.inline(rows), F.col("one.kind"), F.col("one.node")
+        filter = F.when(shape.isNull(), F.col("one.filter")).otherwise(generic_candidate(levels, shape))
+    else:
+        # The lambda only keeps the generator out of generated code, and is never evaluated.
+        rows = F.when(F.size("found") > 0, F.col("found")).otherwise(
+            F.filter("found", lambda one: one.isNull())
+        )
+        generator, kind = F.inline(rows).alias("filter", "hit_kind", "node"), F.col("hit_kind")
+    unpacked = {"filter": filter, "route_key": F.when(node.isNull(), filter), "hit_kind": kind, "node": node}
+    return _Columns(
+        F.split(topic, "/"), found, generator, [one.alias(name) for name, one in unpacked.items()]
+    )
 
 
 def _candidate(key: Column) -> Column:
-    """A candidate typed as a hit without a node, so that one explode handles both."""
+    """A candidate typed as a hit without a node, so that one generator handles both."""
     nothing = F.lit(None).cast("string")
-    return F.struct(key.alias("filter"), nothing.alias("kind"), nothing.alias("node")).cast(_HIT_DDL)
+    return F.struct(key.cast("string").alias("filter"), nothing.alias("kind"), nothing.alias("node"))

@@ -22,6 +22,7 @@ def join_routes(
     kafka_topics: Collection[str] = (),
     fences_from: Mapping[int, int] | None = None,
     in_band: str | None = None,
+    key: Column | None = None,
 ) -> DataFrame:
     """Join with the routes: route_key, hit_kind, node, headers → node, kind, table_partition, table_version.
 
@@ -34,9 +35,11 @@ def join_routes(
         kafka_topics: External topics that rules write to.
         fences_from: As in `check_fence`; None ignores fences.
         in_band: A column with the message's in-band routes, or null. The table's routes among them are left out.
+        key: Replaces the column `route_key`.
     """
     table = F.broadcast(routes.select(*_table_columns()))
-    joined = candidates.join(table, on="route_key", how="left_outer")
+    has_key = (F.col("route_key") if key is None else key) == F.col("table_key")
+    joined = candidates.join(table, on=has_key & _one_at_a_time(), how="left_outer")
     if fences_from is not None:
         joined = joined.where(check_fence(fences_from))
     targets = joined.select(*_target_columns(tuple(candidates.columns), in_band))
@@ -44,9 +47,15 @@ def join_routes(
 
 
 @built_once
+def _one_at_a_time() -> Column:
+    """True for every route. It has a lambda (routing.pipeline), and uses both sides so that it stays in the join."""
+    return F.col("table_kind").isNotNull() | F.exists(F.array("node"), lambda node: node.isNull())
+
+
+@built_once
 def _table_columns() -> list[Column]:
     renamed = F.col("node").alias("table_node"), F.col("kind").alias("table_kind")
-    return [F.col("route_key"), *renamed, *map(F.col, _TABLE_COLUMNS)]
+    return [F.col("route_key").alias("table_key"), *renamed, *map(F.col, _TABLE_COLUMNS)]
 
 
 @built_once

@@ -294,11 +294,14 @@ def test_many_shapes_take_the_generic_path_in_the_same_plan(spark: SparkSession)
     assert found == [(0, "+/#"), (0, "+/b"), (1, "+/#"), (1, deep)]
 
 
-def test_no_python_and_no_lambda_is_in_the_plan_of_few_shapes(spark: SparkSession) -> None:
+def test_no_python_is_in_the_plan_and_only_operators_that_multiply_rows_have_lambdas(
+    spark: SparkSession,
+) -> None:
     """Lambdas are interpreted, and take the operators that have them out of compiled code."""
     plan = route(rows.publishes(spark, {}), rows.routes(spark, ("a", "n")), [ALL], TOPICS, 1)
     text = plan._jdf.queryExecution().executedPlan().toString()
-    assert "lambda" not in text.lower()
+    interpreted = [line.lstrip(" :+-").split()[0] for line in text.splitlines() if "lambda" in line]
+    assert interpreted == ["BroadcastHashJoin", "Generate"]
     assert "Python" not in text
     assert "ArrowEval" not in text
     assert json.dumps(text).count("BroadcastHashJoin") >= 1

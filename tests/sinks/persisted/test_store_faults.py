@@ -13,7 +13,7 @@ import pytest
 
 from contracts.persisted_record import EventKind
 from contracts.routed_record import encode_id
-from coordinator.forwarding.backlogs import fold_backlog
+from coordinator.forwarding.backlog import Backlog, Room
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import Message
 from sinks.errors import PositionLostError
@@ -139,16 +139,16 @@ def any_fault(faults, rng):
 
 def check_queues(store, log, where):
     stored = {client: store.backlog(PARTITION, client) for client in CLIENTS}
-    starts = {client: backlog.position for client, backlog in stored.items()}
-    for client, tail in OffsetRangeReader(None, "").read(PARTITION, starts, len(log.rows)).items():
-        loaded = fold_backlog(client, stored[client], tail.records)
-        expected = [at for at in log.pending[client] if at in loaded.pending or at not in log.over_limit]
-        assert list(loaded.pending) == expected, f"{where}: the messages of {client}"
+    backlogs = {client: Backlog(client, stored[client], Room(1 << 20)) for client in CLIENTS}
+    OffsetRangeReader(None, "").complete(PARTITION, backlogs, len(log.rows))
+    for client, loaded in backlogs.items():
+        expected = [at for at in log.pending[client] if at in loaded.offsets or at not in log.over_limit]
+        assert list(loaded.offsets) == expected, f"{where}: the messages of {client}"
         overflow = stored[client].overflow
-        for at in set(log.pending[client]) - loaded.pending.keys():
+        for at in set(log.pending[client]) - set(loaded.offsets):
             assert overflow, f"{where}: {at} of {client} is trimmed without a trace"
             assert overflow.first <= at <= overflow.last, f"{where}: {at} of {client} is outside its overflow"
-        assert loaded.received_offsets == log.received[client], f"{where}: the PUBRECs of {client}"
+        assert loaded.received == log.received[client], f"{where}: the PUBRECs of {client}"
 
 
 def simulate(server, seed, monkeypatch):
