@@ -28,3 +28,9 @@ def advance_offsets(deduplication: dict[int, int], message: Message) -> bool:
         return False
     deduplication[source] = message.source_offset
     return True
+
+
+def rewind_offsets(deduplication: dict[int, int], message: Message) -> None:
+    """Take back the client's last message, so that it is no duplicate when the log is read from there again."""
+    if not is_of_dispatcher(message.source_partition) and not is_group(message.filter):
+        deduplication[message.source_partition] = message.source_offset - 1

@@ -9,13 +9,15 @@ idempotent, because the last record about an offset determines its state.
 
 from __future__ import annotations
 
-import json
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
+from json.encoder import encode_basestring
 from typing import Generic, TypeVar
+
+import msgspec
 
 from contracts import json_text
 from contracts.overflow import NO_SETTLEMENT, Settlement
@@ -118,20 +120,28 @@ def _group_of(filter: str) -> str:
     return filter if filter.startswith(SHARE_PREFIX) else _NO_GROUP
 
 
+class _SplitRepeats(msgspec.Struct):
+    marks: msgspec.Raw
+    seen: dict[str, msgspec.Raw]
+
+
+_SPLIT_REPEATS = msgspec.json.Decoder(_SplitRepeats)
+
+
 def split_repeats(text: str) -> tuple[str, dict[str, str]]:
     """Split `Repeats.to_json` into the offsets and the per-client entries.
 
     The entries are large after a fan-out to 100,000 clients, and loading one client needs only its own.
     """
-    state = json.loads(text)
-    return _dumps(state["marks"]), {client_id: _dumps(seen) for client_id, seen in state["seen"].items()}
+    state = _SPLIT_REPEATS.decode(text)
+    return str(state.marks, "utf-8"), {
+        client_id: str(seen, "utf-8") for client_id, seen in state.seen.items()
+    }
 
 
 def join_repeats(marks: str, seen: Mapping[str, str]) -> str:
     """The inverse of `split_repeats`, for the clients in `seen`."""
-    lines = ",".join(
-        f"{json.dumps(client_id, ensure_ascii=False)}:{seen[client_id]}" for client_id in sorted(seen)
-    )
+    lines = ",".join(f"{encode_basestring(client_id)}:{seen[client_id]}" for client_id in sorted(seen))
     return f'{{"marks":{marks},"seen":{{{lines}}}}}'
 
 
@@ -275,6 +285,16 @@ class PartitionBatch:
     def begins(self) -> int | None:
         """The offset of `expected`; None for a new partition."""
         return self.expected.next_offset if self.expected else None
+
+    def repeats_changes(self) -> tuple[str, dict[str, str], list[str]]:
+        """As `split_repeats`, but only the entries that differ from `expected`, and then the clients that lose theirs.
+
+        A broadcast leaves an entry for each recipient, which later batches must not pay for.
+        """
+        marks, seen = split_repeats(self.position.repeats)
+        before = split_repeats(self.expected.repeats)[1] if self.expected else {}
+        changed = {client_id: line for client_id, line in seen.items() if before.pop(client_id, None) != line}
+        return marks, changed, list(before)
 
 
 class PartitionFold:

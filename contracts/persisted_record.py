@@ -23,9 +23,13 @@ from sluicemq.formats.errors import RecordError
 EVENT = "event"
 """First header of an event; its value is the kind."""
 
+MESSAGE_BYTES = 1_000
+"""About the memory of a decoded message's objects, without their content."""
+
 _UNCOUNTED = b"uncounted"
 _USUAL_HEADERS = 8  # of a routed message without MQTT 5 properties
 _HEADER_BYTES = 150  # of Python objects
+_encode = msgspec.msgpack.encode  # measures headers faster than a loop over them
 _PACKET_IDS = 65_535
 _HIGHEST_OFFSET = (1 << 63) - 1
 _OFFSETS = msgspec.json.Decoder(tuple[Annotated[int, msgspec.Meta(ge=0, le=_HIGHEST_OFFSET)], ...])
@@ -77,10 +81,18 @@ class Message(msgspec.Struct, frozen=True):
 
     @property
     def content_bytes(self) -> int:
-        """About the memory of its payload and MQTT 5 properties."""
+        """About the memory of its payload and MQTT 5 properties, at its receiver too."""
         if len(self.headers) <= _USUAL_HEADERS:
             return len(self.value)
         return len(self.value) + sum(_HEADER_BYTES + len(value or b"") for _, value in self.headers)
+
+    @property
+    def memory_bytes(self) -> int:
+        """About its whole memory. An edge and its forwarder count credit in it, so both must get the same number."""
+        texts = len(self.topic) + len(self.filter) + len(self.client_id)
+        size = MESSAGE_BYTES + len(self.value) + len(_encode(self.headers)) + texts
+        further = len(self.headers) - _USUAL_HEADERS
+        return size + _HEADER_BYTES * further if further > 0 else size
 
 
 @dataclass(frozen=True, slots=True)

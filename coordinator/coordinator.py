@@ -78,7 +78,7 @@ class Coordinator:
             publishing,
             lambda: sessions.liveness.live_nodes,
             lambda: sessions.owner.sessions,
-            sessions.owner.counts.usage,
+            sessions.owner.quota_usage,
             essential,
             checks,
             lambda: self._settings.store_id,

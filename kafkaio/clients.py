@@ -28,8 +28,6 @@ READER_GROUP = "sluicemq-gateway"
 """confluent-kafka requires a group id even for manual assignment. Nobody joins this group or commits to it."""
 READER_SETTINGS: dict[str, str | int | float | bool] = {
     "enable.partition.eof": True,
-    # By default a full prefetch queue pauses fetching for 1 s, though a reader empties it in a tenth of that.
-    "fetch.queue.backoff.ms": 10,
     "fetch.error.backoff.ms": 100,
 }
 """Overrides for a consumer with manually assigned partitions."""
@@ -65,7 +63,11 @@ _CONSUMER = {
     "isolation.level": "read_committed",
     "fetch.max.bytes": 16 << 20,  # Kafka exceeds this and the next limit for a single larger record
     "fetch.message.max.bytes": MAX_ROUTED_RECORD_BYTES,
-    "queued.max.messages.kbytes": 32_768,  # bounds the memory of a reader under back-pressure
+    # Above either limit it fetches no more. librdkafka counts only the bytes of values, but properties and wills are
+    # in headers. So the count is low too, and a reader under back-pressure holds little more than one fetch (I24).
+    "queued.max.messages.kbytes": 8_192,
+    "queued.min.messages": 32,
+    "fetch.queue.backoff.ms": 2,  # between looks at a full queue; the default is a second
 }
 
 

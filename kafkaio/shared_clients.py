@@ -32,9 +32,7 @@ DENIED = (
 RANGE_SETTINGS = READER_SETTINGS | {
     "fetch.wait.max.ms": 10,  # an empty fetch reports the end of a partition, and delays the next range
     # A prefetched record takes several hundred bytes however small it is. Larger records are still fetched.
-    "queued.min.messages": 20_000,
     "fetch.message.max.bytes": 512 << 10,
-    "fetch.queue.backoff.ms": 2,
 }
 _PREPARED = 4  # idle consumers that a takeover begins with; more are made on demand
 _LINGER = 15.0  # seconds that a consumer waits for its next range; longer than any pause before a retry

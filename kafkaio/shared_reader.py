@@ -17,7 +17,6 @@ from sluicemq.kafka.connection import Kafka
 STATE_SETTINGS = {
     "enable.partition.eof": True,
     "fetch.wait.max.ms": 200,  # a topic that is added later waits for the fetch in flight
-    "queued.min.messages": 20_000,  # bounds how long a busy topic delays the others
 }
 """For the logs that a node follows besides its messages."""
 

@@ -5,12 +5,14 @@ All methods block, are thread-safe and may raise StoreUnavailableError.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
 from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position
+from contracts.persisted_record import MESSAGE_BYTES
 from stores import stored_headers
 
 __all__ = [
@@ -49,6 +51,8 @@ class Limits:
 DEFAULT_LIMITS = Limits()
 READER_LIMITS = Limits(ttl_seconds=1 << 32)
 """Only the sink knows the TTL, so other processes read whatever it has kept."""
+PAGE_BYTES = 2 << 20
+"""How much of a queue is read at once, by default."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,13 +74,18 @@ class StoredMessage:
         """
         return stored_headers.decode(self.headers_text)
 
+    @property
+    def size(self) -> int:
+        """What it counts towards a page."""
+        return MESSAGE_BYTES + len(self.value) + len(self.headers_text)
+
 
 @dataclass(frozen=True, slots=True)
 class ClientBacklog:
     """A client's unacknowledged messages as of `position`."""
 
     messages: Sequence[StoredMessage]
-    """To be sent as PUBLISH; ascending by offset."""
+    """To be sent as PUBLISH; ascending by offset. Only the first ones, if there are `unread` ones."""
     received: set[int]
     """Offsets that have had a PUBREC and need only PUBREL; disjoint from `messages`."""
     position: Position | None
@@ -85,6 +94,10 @@ class ClientBacklog:
     """
     overflow: Overflow | None = None
     """What the limit has trimmed since a connection last loaded the queue."""
+    unread: Sequence[int] = ()
+    """The ascending offsets of the further messages, which did not fit into the read."""
+    unread_shared: Sequence[int] = ()
+    """Those of them that a share group has given to this member."""
 
     @property
     def trimmed(self) -> range:
@@ -168,12 +181,23 @@ class Store(Protocol):
         """A server setting that can lose or reject messages, with its remedy; None if there is none."""
         ...
 
-    def backlog(self, partition: int, client_id: str) -> ClientBacklog:
-        """Read a client's messages within their TTL and the log position from one snapshot."""
-        return self.backlogs(partition, [client_id])[client_id]
+    def backlog(self, partition: int, client_id: str, max_bytes: int = sys.maxsize) -> ClientBacklog:
+        """A client's queue within its TTL, with as many messages as fit, and the log position of that state."""
+        return self.backlogs(partition, [client_id], max_bytes)[client_id]
 
-    def backlogs(self, partition: int, client_ids: Sequence[str]) -> dict[str, ClientBacklog]:
-        """The same for one or more clients, at nearly the cost of one. It delays writers, so ask for a few dozen."""
+    def backlogs(
+        self, partition: int, client_ids: Sequence[str], max_bytes: int = PAGE_BYTES
+    ) -> dict[str, ClientBacklog]:
+        """The same for clients that share `max_bytes`, at nearly the cost of one. Ask for a few dozen at most."""
+        ...
+
+    def page(
+        self, partition: int, client_id: str, start: int, max_bytes: int = PAGE_BYTES
+    ) -> list[StoredMessage]:
+        """A client's messages from an offset on, until they have `max_bytes` or the queue ends.
+
+        It can include what `backlog` leaves out, so use only the messages at offsets that `backlog` has listed.
+        """
         ...
 
     def overflows(self, partition: int) -> dict[str, Overflow]:

@@ -8,7 +8,9 @@ Keys: docs/persistence.md.
 from __future__ import annotations
 
 import json
+import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
@@ -22,12 +24,14 @@ from redis.cluster import RedisCluster
 from typing_extensions import override
 
 from contracts.overflow import Overflow
-from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
+from contracts.persisted_log import ClientChanges, PartitionBatch, Position, split_repeats
+from contracts.persisted_record import MESSAGE_BYTES
 from stores import redis_client, stored_headers
 from stores.errors import StalePositionError, StoreFullError, StoreUnavailableError
 from stores.expiry import SOON_MS, expires_at_ms, stored_expires_at_ms
 from stores.port import (
     DEFAULT_LIMITS,
+    PAGE_BYTES,
     ClientBacklog,
     Limits,
     Store,
@@ -35,22 +39,29 @@ from stores.port import (
     StoredMessage,
     WaitingCounts,
 )
+from stores.redis_replies import (
+    EMPTY_LINE,
+    OVERFLOW_FIELDS,
+    POSITION_FIELDS,
+    QueueListing,
+    decode_overflow,
+    decode_position,
+)
 from stores.redis_requirements import unmet_requirement
 
 _WRITE = (files("stores") / "write_batch.lua").read_text()
 _READ = (files("stores") / "read.lua").read_text()
+_READ_QUEUES = (files("stores") / "read_queues.lua").read_text()
 _RELEASE = (files("stores") / "release.lua").read_text()
 _DROP_EXPIRED = (files("stores") / "drop_expired.lua").read_text()
 _COUNT_WAITING = (files("stores") / "count_waiting.lua").read_text()
 _NONE = "-"
 """Represents a missing offset in script arguments and replies."""
-_POSITION = ("next", "marks", "repeats", "repeats_at")
-"""The fields that `_position` takes."""
-_OVERFLOW = ("first", "last", "total", "unsettled", "shared_from")
-"""The fields that `_overflow` takes."""
 _KEY_SECONDS = 100 * 365 * 86_400
 """Replaces the expiry that earlier releases gave a queue. With one, a wrong clock on the server would delete it."""
 _SCAN_COUNT = 1_000  # keys per round trip; small enough not to block the server
+_LISTED_BYTES = 32 << 20  # of messages that one script looks at, while the server serves nobody else
+_LINE_CHARACTERS = 100  # of a long line of `seen`
 _PAGE = 100  # messages per round trip, which may be large
 
 
@@ -74,6 +85,8 @@ class RedisStore(Store):
         self._limits = limits
         self._clock = clock
         self._operations = self._expired = self._discarded = 0
+        self._emptied: Counter[int] = Counter()
+        """By partition, the lines of `seen` that it has emptied since it last replaced that hash."""
         self._lock = Lock()
 
     @property
@@ -103,12 +116,12 @@ class RedisStore(Store):
     @override
     def partition_position(self, partition: int) -> Position | None:
         fields, seen = self._read(
-            ("HMGET", self._key(partition, "position"), *_POSITION),
+            ("HMGET", self._key(partition, "position"), *POSITION_FIELDS),
             ("HGETALL", self._key(partition, "seen")),
         )
         if isinstance(seen, list):  # a script's reply is flat
             seen = dict(zip(seen[::2], seen[1::2], strict=True))
-        return _position(fields, {client.decode(): line.decode() for client, line in seen.items()})
+        return decode_position(fields, {client.decode(): line.decode() for client, line in seen.items()})
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
         """See `Store`. One round trip; the script blocks the server for about 10 µs per message."""
@@ -152,47 +165,42 @@ class RedisStore(Store):
             "set it to noeviction"
         )
 
-    def backlogs(self, partition: int, client_ids: Sequence[str]) -> dict[str, ClientBacklog]:
-        """See `Store`. One round trip."""
-        fields, lines, *replies = self._read(
-            ("HMGET", self._key(partition, "position"), *_POSITION, "unfinished_end"),
-            ("HMGET", self._key(partition, "seen"), *client_ids),
-            *(("ZRANGE", self._key(partition, "received", one), "0", "-1") for one in client_ids),
-            *(("XRANGE", self._key(partition, "messages", one), "-", "+") for one in client_ids),
-            *self._overflow_reads(partition, client_ids),
-        )
-        columns = (
-            replies[start : start + len(client_ids)] for start in range(0, len(replies), len(client_ids))
-        )
-        return {
-            client_id: self._backlog_of(client_id, fields, *own)
-            for client_id, *own in zip(client_ids, lines, *columns, strict=True)
-        }
+    def backlogs(
+        self, partition: int, client_ids: Sequence[str], max_bytes: int = PAGE_BYTES
+    ) -> dict[str, ClientBacklog]:
+        """See `Store`. One round trip, unless the queues are long."""
+        found = {}
+        for client_id, first in zip(client_ids, self._list(partition, client_ids, 0, max_bytes), strict=True):
+            listing, step = first, _LISTED_BYTES
+            while not listing.is_complete:
+                [later] = self._list(partition, [client_id], listing.next_offset, 0, step)
+                if not listing.extend(later):
+                    step *= 2  # so that it ends, however often the sink trims this queue
+                    [listing] = self._list(partition, [client_id], 0, 0, step)
+            found[client_id] = listing.backlog()
+        return found
 
-    def _backlog_of(
-        self,
-        client_id: str,
-        stored: list[Any],
-        line: bytes | None,
-        markers: list[bytes],
-        entries: list[Any],
-        overflow: list[Any],
-    ) -> ClientBacklog:
-        *fields, unfinished_end = stored
-        position = _position(fields, {} if line is None else {client_id: line.decode()})
-        unfinished = range(position.next_offset if position else 0, int(unfinished_end or 0))
-        received = {offset for offset in map(int, markers) if offset not in unfinished}
-        since = self._since_ms()
-        messages = [
-            StoredMessage(int(id[:-2]), value, headers.decode())  # an id ends in "-1"
-            for id, (_, at, _, headers, _, value) in entries
-            if int(at) >= since
-        ]
-        if unfinished:
-            messages = [
-                one for one in messages if one.offset not in unfinished and one.offset not in received
-            ]
-        return ClientBacklog(messages, received, position, _overflow(overflow))
+    @override
+    def page(
+        self, partition: int, client_id: str, start: int, max_bytes: int = PAGE_BYTES
+    ) -> list[StoredMessage]:
+        [listing] = self._list(partition, [client_id], start, sys.maxsize, max_bytes)
+        return listing.messages
+
+    def _list(
+        self, partition: int, client_ids: Sequence[str], start: int, whole_bytes: int, listed_bytes: int = 0
+    ) -> list[QueueListing]:
+        """Run read_queues.lua."""
+        keys = [self._key(partition, "position"), self._key(partition, "seen")]
+        listed_bytes = listed_bytes or whole_bytes + _LISTED_BYTES
+        arguments: list[Any] = [whole_bytes, listed_bytes, MESSAGE_BYTES, start, self._since_ms()]
+        for client_id in client_ids:
+            keys += (self._key(partition, name, client_id) for name in ("messages", "received", "overflow"))
+            arguments += client_id, stored_headers.shared_marker(client_id) or _NONE
+        with self._translating_errors():
+            position, commands, replies = self._client.eval(_READ_QUEUES, len(keys), *keys, *arguments)
+        self._issued(commands)
+        return [QueueListing(name, position, reply) for name, reply in zip(client_ids, replies, strict=True)]
 
     @override
     def overflows(self, partition: int) -> dict[str, Overflow]:
@@ -200,13 +208,9 @@ class RedisStore(Store):
         found: dict[str, Overflow | None] = {}
         for chunk in _chunks(iter(names)):
             clients = [name.decode() for name in chunk]
-            found |= zip(
-                clients, map(_overflow, self._read(*self._overflow_reads(partition, clients))), strict=True
-            )
+            reads = (("HMGET", self._key(partition, "overflow", one), *OVERFLOW_FIELDS) for one in clients)
+            found |= zip(clients, map(decode_overflow, self._read(*reads)), strict=True)
         return {client_id: one for client_id, one in found.items() if one is not None}
-
-    def _overflow_reads(self, partition: int, client_ids: Sequence[str]) -> Iterator[tuple[str, ...]]:
-        return (("HMGET", self._key(partition, "overflow", one), *_OVERFLOW) for one in client_ids)
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
         """See `Store`. One round trip. The counts include what a failed write has left."""
@@ -253,7 +257,14 @@ class RedisStore(Store):
         """Run write_batch.lua for the batch's clients and those that a failed write has left `unfinished` (JSON)."""
         clients = {**dict.fromkeys(json.loads(unfinished or "[]"), ClientChanges()), **batch.clients}
         keys = [self._key(partition, name) for name in ("position", "seen", "nothing", "overflowing")]
-        marks, seen = split_repeats(batch.position.repeats)
+        marks, seen, unseen = batch.repeats_changes()
+        # The documented ACL lacks HDEL, so a line is emptied, and the hash is replaced now and then.
+        seen |= dict.fromkeys(unseen, EMPTY_LINE)
+        self._emptied[partition] += len(unseen)
+        is_sparse = self._emptied[partition] * _LINE_CHARACTERS >= len(batch.position.repeats)
+        if replaces_seen := is_sparse or bool(unfinished):  # a failed write leaves it in any state
+            _, seen = split_repeats(batch.position.repeats)
+            self._emptied[partition] = 0
         begins, repeats = (batch.begins, batch.expected.repeats) if batch.expected else (_NONE, "")
         now = int(self._clock() * 1000)
         arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks]
@@ -263,6 +274,7 @@ class RedisStore(Store):
         for client_id, changes in clients.items():
             keys += *self._client_keys(partition, client_id), self._key(partition, "overflow", client_id)
             arguments += _arguments(client_id, changes)
+        arguments.append(int(replaces_seen))
         for line in seen.items():
             arguments += line
         return self._client.eval(_WRITE, len(keys), *keys, *arguments)
@@ -358,21 +370,3 @@ def _arguments(client_id: str, changes: ClientChanges) -> list[Any]:
 @lru_cache(maxsize=16)  # the copies of a broadcast have the same headers
 def _expiry_and_headers(headers: tuple[tuple[str, bytes | None], ...]) -> tuple[int | str, str]:
     return expires_at_ms(headers) or _NONE, stored_headers.encode(headers)
-
-
-def _overflow(fields: list[Any]) -> Overflow | None:
-    first, last, total, unsettled, shared_from = fields
-    if first is None:
-        return None
-    return Overflow(
-        int(first), int(last), int(total), int(unsettled), int(shared_from) if shared_from else None
-    )
-
-
-def _position(fields: list[bytes | None], seen: dict[str, str]) -> Position | None:
-    next_offset, marks, repeats, repeats_at = fields
-    if next_offset is None or marks is None:
-        return None
-    if repeats and repeats_at == next_offset:  # a write has failed while it replaced `seen`
-        return Position(int(next_offset), repeats.decode())
-    return Position(int(next_offset), join_repeats(marks.decode(), seen))

@@ -13,10 +13,9 @@ import redis
 from redis.cluster import RedisCluster
 from redis.exceptions import NoPermissionError
 
-_READS = ("HGET key f", "HGETALL key", "HMGET key f", "XRANGE key - +", "ZRANGE key 0 0")
-"""What loads a backlog, in MULTI and EXEC."""
+_READS = ("EVAL return 1 key", "HGET key f", "HGETALL key", "HMGET key f", "XRANGE key - +", "ZRANGE key 0 0")
+"""What loads a position or a backlog."""
 _OTHERS = (
-    "EVAL return 1 key",
     "EXISTS key",
     "EXPIRE key 1",
     "PEXPIRE key 1",

@@ -31,13 +31,14 @@ from sqlalchemy import (
 from typing_extensions import override
 
 from contracts.overflow import Overflow
-from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
+from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats
 from stores import sql_engine, stored_headers
 from stores.client_keys import client_key, long_client_id
 from stores.errors import StalePositionError, StoreUnavailableError
 from stores.expiry import expires_at_ms
 from stores.port import (
     DEFAULT_LIMITS,
+    PAGE_BYTES,
     ClientBacklog,
     Limits,
     Store,
@@ -46,6 +47,7 @@ from stores.port import (
     WaitingCounts,
 )
 from stores.sql_limit import QueueLimit, overflow_of
+from stores.sql_pages import read_page, read_queues
 from stores.tables import MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
 
 Rows = list[dict[str, Any]]
@@ -109,7 +111,7 @@ class SqlStore(Store):
                     if stored == batch.position.next_offset:
                         return 0  # already written; the earlier reply was lost
                     raise StalePositionError(partition, batch.begins, stored)
-                _write_position(connection, partition, batch.position, known=stored is not None)
+                _write_position(connection, partition, batch)
                 limit = QueueLimit(connection, partition, self._limits.messages)
                 if dropped := limit.settle(batch.clients):
                     of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
@@ -137,35 +139,40 @@ class SqlStore(Store):
             return sql_engine.misconfiguration(self._engine, self._shown_url)
 
     @override
-    def backlogs(self, partition: int, client_ids: Sequence[str]) -> dict[str, ClientBacklog]:
+    def backlogs(
+        self, partition: int, client_ids: Sequence[str], max_bytes: int = PAGE_BYTES
+    ) -> dict[str, ClientBacklog]:
         def of_clients(table: Table) -> Select[Any]:
             return select(table).where(
                 table.c.kafka_partition == partition, table.c.client_id.in_(client_ids)
             )
 
-        since = self._since_ms()
-        in_order = of_clients(MESSAGES).order_by(MESSAGES.c.client_id, MESSAGES.c.log_offset)
         with self._translating_errors(), self._reader.begin() as connection:
             stored = connection.execute(select(POSITIONS).filter_by(kafka_partition=partition)).one_or_none()
             lines = {row.client_id: row.filters for row in connection.execute(of_clients(SEEN))}
             markers = connection.execute(of_clients(RECEIVED)).all()
-            rows = connection.execute(in_order).all()
+            queues = read_queues(connection, partition, client_ids, self._since_ms(), max_bytes)
             overflows = {row.client_id: overflow_of(row) for row in connection.execute(of_clients(OVERFLOWS))}
         received: defaultdict[str, set[int]] = defaultdict(set)
         for marker in markers:
             received[marker.client_id].add(marker.log_offset)
-        messages: defaultdict[str, list[StoredMessage]] = defaultdict(list)
-        for row in rows:
-            # Filtered here: with a WHERE clause, the planner might choose the timestamp index.
-            if row.stored_at_ms >= since:
-                messages[row.client_id].append(StoredMessage(row.log_offset, row.value, row.headers))
         found = {}
         for client_id in client_ids:
             key = client_key(client_id)
             seen = {client_id: lines[key]} if key in lines else {}
             position = Position(stored.next_offset, join_repeats(stored.marks, seen)) if stored else None
-            found[client_id] = ClientBacklog(messages[key], received[key], position, overflows.get(key))
+            messages, unread, shared = queues.get(key) or ([], (), ())
+            found[client_id] = ClientBacklog(
+                messages, received[key], position, overflows.get(key), unread, shared
+            )
         return found
+
+    @override
+    def page(
+        self, partition: int, client_id: str, start: int, max_bytes: int = PAGE_BYTES
+    ) -> list[StoredMessage]:
+        with self._translating_errors(), self._reader.begin() as connection:
+            return read_page(connection, partition, client_id, start, max_bytes)
 
     @override
     def overflows(self, partition: int) -> dict[str, Overflow]:
@@ -277,14 +284,15 @@ def _lock_position(connection: Connection, partition: int) -> int | None:
     return next_offset
 
 
-def _write_position(connection: Connection, partition: int, position: Position, *, known: bool) -> None:
-    marks, seen = split_repeats(position.repeats)
-    values = {"next_offset": position.next_offset, "marks": marks}
-    if known:
+def _write_position(connection: Connection, partition: int, batch: PartitionBatch) -> None:
+    marks, seen, unseen = batch.repeats_changes()
+    values = {"next_offset": batch.position.next_offset, "marks": marks}
+    if batch.expected is not None:
         connection.execute(update(POSITIONS).filter_by(kafka_partition=partition).values(values))
     else:
         connection.execute(insert(POSITIONS).values(kafka_partition=partition, dropped=0, **values))
-    connection.execute(delete(SEEN).filter_by(kafka_partition=partition))
+    of_client = delete(SEEN).filter_by(kafka_partition=partition, client_id=bindparam("client"))
+    _execute(connection, of_client, [{"client": client_id} for client_id in (*seen, *unseen)])
     lines = [
         {
             "kafka_partition": partition,

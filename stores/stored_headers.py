@@ -12,6 +12,7 @@ from contracts.shared_record import is_group
 from sluicemq.formats.headers import FILTER
 from sluicemq.formats.topics import SHARE_PREFIX
 
+SHARED_MARKER = f'["{FILTER}","{SHARE_PREFIX}'
 _read = json.JSONDecoder().decode  # twice as fast as json.loads on short input
 
 
@@ -30,4 +31,4 @@ def decode(text: str) -> list[tuple[str, bytes | None]]:
 
 def shared_marker(key: str) -> str | None:
     """A text in the headers of every shared message in a client's queue; None for a group's own queue."""
-    return None if is_group(key) else f'["{FILTER}","{SHARE_PREFIX}'
+    return None if is_group(key) else SHARED_MARKER

@@ -18,7 +18,7 @@
 --       its `Settlement`, `trim_below`, whether to count what is cleared (1 or 0), cleared ('-' for none),
 --       and three counted lists: deleted, received, added, where
 --       an added message takes four values: offset, expiry (ms, '-' for none), headers, value;
---       then (client id, line) for each line of seen.
+--       then whether seen is replaced (1 or 0), and (client id, line) for each line to write there.
 -- Returns: 'written', messages dropped, expired and discarded, commands issued; or 'stale' and the stored position;
 --          or 'unfinished' and the clients to include;
 --          or 'unindexed' if an earlier release has stored messages without their expiries.
@@ -287,7 +287,9 @@ if dropped > 0 then
 end
 
 call('HSET', position, 'repeats', repeats, 'repeats_at', begins)
-call('DEL', seen)
+if take() == '1' then
+  call('DEL', seen)
+end
 for line = at + 1, #ARGV, 2 do
   call('HSET', seen, ARGV[line], ARGV[line + 1])
 end

@@ -18,6 +18,7 @@ SEQUENCES = (
         "tests/docs/test_integrations.py",
         "tests/upgrade/",
         "tests/compatibility/test_versions.py",
+        "tests/sizes/",
         "tests/live/failures/",
         "tests/bench/chaos/test_run.py",
         "tests/slow_kafka/",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import groupby
 from operator import itemgetter
@@ -19,8 +19,9 @@ from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionFold, Position, has_offset, is_shared, unfinished_in
 from contracts.persisted_record import Event, EventKind, Message
 from contracts.shared_record import is_group
+from coordinator.forwarding.backlogs import stored_or_logged
 from coordinator.sessions.releases import stranded
-from stores.port import ClientBacklog, Store
+from stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _FOLDED_RECORDS, _FOLDED_BYTES = 20_000, 32 << 20
 
@@ -70,7 +71,7 @@ class PersistedQueues:
             trimmed = self.trimmed(key, range(max(shared.start, wanted.start), min(shared.stop, wanted.stop)))
             older = merge(
                 ((one.offset, one.value, list(one.headers)) for one in trimmed),
-                ((one.offset, one.value, one.headers) for one in stored.messages),
+                self._stored(key, stored),
                 key=itemgetter(0),
             )
             for at, copies in groupby(older, itemgetter(0)):
@@ -141,12 +142,31 @@ class PersistedQueues:
     def _backlog(self, key: str) -> ClientBacklog:
         partition = self._partition(key)
         if (stored := self._prefetched.pop(key, None)) is None:
-            stored = self._store.backlog(partition, key) if self._store else ClientBacklog((), set(), None)
+            stored = (
+                self._store.backlog(partition, key, PAGE_BYTES)
+                if self._store
+                else ClientBacklog((), set(), None)
+            )
         if (stored.position.next_offset if stored.position else 0) < self._stored_to[partition]:
             raise AdminError(
                 "The session store was emptied or replaced by an older copy during the backup: run it again."
             )
         return stored
+
+    def _stored(self, key: str, stored: ClientBacklog) -> Iterator[tuple[int, bytes, Headers]]:
+        yield from ((one.offset, one.value, one.headers) for one in stored.messages)
+        if self._store is None or not stored.unread:
+            return
+        partition = self._partition(key)
+
+        def logged(offsets: Sequence[int]) -> Iterator[Message]:
+            found = self._logs.queue_records(
+                self._logs.topics.persisted, partition, offsets[0], offsets[-1] + 1
+            )
+            return (one for one in found if isinstance(one, Message) and has_offset(offsets, one.offset))
+
+        for message in stored_or_logged(self._store, partition, key, stored.unread, logged):
+            yield message.offset, message.value, list(message.headers)
 
     def _take_tail(self, key: str) -> Iterator[tuple[int, bytes, Headers]]:
         rows = self._scratch.execute("SELECT at, record FROM tail WHERE key = ? ORDER BY at", (key,))
@@ -161,7 +181,7 @@ class PersistedQueues:
             records = filter(is_wanted, self._logs.queue_records(topic, partition, fold.next_offset, end))
             for count, record in enumerate(records, 1):
                 fold.take(record)
-                size += len(record.value) if isinstance(record, Message) else 0
+                size += record.memory_bytes if isinstance(record, Message) else 0
                 if count % _FOLDED_RECORDS == 0 or size > _FOLDED_BYTES:
                     fold, size = PartitionFold(self._apply(fold, partition)), 0
             fold.skip_to(end)

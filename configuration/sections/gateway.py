@@ -50,7 +50,7 @@ class MqttSection(Section):
     max_queued: Annotated[int, Field(ge=0), Env("MQTT_MAX_QUEUED_MSGS")] = 10_000
     """QoS 1 and 2 messages queued behind a client's in-flight window before it is disconnected."""
     max_queued_bytes: Annotated[int, Field(ge=0), Env("MQTT_MAX_QUEUED_BYTES")] = 16 << 20
-    """Payload bytes queued for a client before it is disconnected."""
+    """Bytes of messages queued for a client before it is disconnected."""
     max_unsent_bytes: Annotated[int, Field(ge=65_536), Env("MQTT_MAX_UNSENT_BYTES")] = 64 << 20
     """Bytes buffered for a client's socket before QoS 0 messages to it are dropped."""
     max_held_bytes: Annotated[int, Field(ge=65_536), Env("MQTT_MAX_HELD_BYTES")] = 64 << 20

@@ -38,7 +38,8 @@ class LimitSection(Section):
     address_rate: Annotated[str, Env("SLUICEMQ_ADDRESS_CONNECTION_RATE_LIMITS")] = ""
     """Rate of new connections per address (IPv6: per /64); more are closed. Behind a proxy it needs `proxied`."""
     max_total_unsent_bytes: Annotated[int, Field(ge=65_536)] = 256 << 20
-    """Bytes of QoS 0 messages buffered for all slow clients. Above it, those behind the longest lose theirs."""
+    """Bytes of QoS 0 messages buffered for all slow clients. Above it, those behind the longest lose theirs.
+    Clean sessions may hold as much again of QoS 1 and 2; above that, those that hold the most are disconnected."""
     max_subscriptions: Annotated[int, Field(ge=0)] = 100_000
     """Subscriptions per client, unless its credentials have their own limit; more get 0x97. 0 for no limit."""
     max_subscription_bytes: Annotated[int, Field(ge=0)] = 32 << 20

@@ -22,6 +22,8 @@ class NodeSection(Section):
     )
     """Largest accepted packet in bytes, announced to MQTT 5 clients. Up to 16 MiB; above 1 MiB the Kafka topics
     must allow it."""
+    delivery_buffer_bytes: Annotated[int, Field(ge=1 << 20)] = 128 << 20
+    """Memory for messages on their way to persistent sessions. What does not fit waits in Kafka or the store."""
     sys_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_SYS_INTERVAL_SEC")] = 60.0
     """Seconds between updates of the `$SYS` topics; 0 disables them."""
     historical_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_HISTORICAL_INTERVAL_SEC")] = 60.0
@@ -65,6 +67,9 @@ class CoordinatorSection(Section):
     """Pending `$delayed/<seconds>/<topic>` messages in the cluster; more are rejected with 0x97. 0 for no limit."""
     delayed_max_bytes: Annotated[int, Field(ge=0)] = 1 << 30
     """Bytes of pending delayed messages, as Kafka records; 0 for no limit."""
+    wills_max_bytes: Annotated[int, Field(ge=0)] = 256 << 20
+    """Bytes of stored wills in the cluster, without the first KiB of each; 0 for no limit. Above it, a CONNECT with a
+    larger will gets 0x97 (MQTT 3: code 3). Use the same on all coordinators."""
     presence: bool = False
     """Publish each change of a client's state on `$SYS/clients/<client>/state`, at QoS 1 and in order. Use the same on
     all coordinators."""

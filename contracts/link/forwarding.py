@@ -36,9 +36,11 @@ class Resume(msgspec.Struct, frozen=True, array_like=True):
     next_offset: _Count
     """The edge has all of the client's messages before this offset."""
     backlog_end: _Count
-    """`BacklogSummary.end`. Messages before it come from the store, later ones from the log."""
+    """`BacklogSummary.end`. Later messages come from the log alone."""
     deduplication: dict[int, int]
     """`BacklogSummary.deduplication`, advanced by the messages that the edge has."""
+    backlog: bytes = b""
+    """`BacklogSummary.offsets`. Without them, the forwarder loads the backlog again."""
 
 
 class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
@@ -56,10 +58,12 @@ class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """The offsets that earlier connections may have sent at QoS 2, without getting a PUBREC."""
     most_unknown: _Count = 0
     """After the loss of a node, that may be any of so many oldest QoS 2 messages."""
+    counts_memory: bool = False
+    """Whether a message costs its `Message.memory_bytes` of credit. An edge before 0.5.0 counts only payloads."""
 
 
 class Credit(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The edge has room for this many more messages and payload bytes. The last message may overdraw the bytes."""
+    """The edge has room for this many more messages and bytes. The last message may overdraw the bytes."""
 
     client_id: ClientId
     messages: int
@@ -97,6 +101,8 @@ class BacklogSummary(msgspec.Struct, frozen=True, array_like=True):
     """The backlog covers the log before this offset."""
     deduplication: dict[int, int]
     """The client's deduplication state there (`contracts.client_offsets`)."""
+    offsets: bytes = b""
+    """Those of all its messages, encoded for the next forwarder. The store may have trimmed some by then."""
 
 
 class Delivery(msgspec.Struct, frozen=True, array_like=True):

@@ -2,104 +2,170 @@
 
 from __future__ import annotations
 
-from array import array
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
-from heapq import merge
 
-from msgspec.msgpack import encode
+from pyroaring import BitMap64
 
 from contracts.client_offsets import advance_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
-from contracts.persisted_log import PendingBacklog, has_offset
-from contracts.persisted_record import Event, EventKind, Message
+from contracts.persisted_record import MESSAGE_BYTES, Event, EventKind, Message
+from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget
+from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
+from coordinator.forwarding.recent_records import memory_of
 
-_ENCODING_BYTES = 120  # per message: field names and the fields besides value and headers
+_ENCODING_BYTES = 120  # per message: field names and numbers
 _OFFSET_BYTES = 10
 _MAX_MESSAGES, _MAX_BYTES = 1_000_000, 1 << 30  # whatever an edge asks for
 
 
 class Attachment:
-    """A bounded queue. After an overflow it ignores live messages until it has drained, and then catches up (I10)."""
+    """A queue in three parts, of which only the first takes much memory (I10, I24).
 
-    def __init__(self, attach: Attach) -> None:
+    1. Messages, within the client's limits and the node's budget.
+    2. *Unread* offsets: most of a backlog, and what the budget has evicted. They are read when their turn comes.
+    3. After an overflow, the log from `next_offset` on. It ignores live messages until it has caught up.
+    """
+
+    def __init__(self, attach: Attach, budget: ReadAheadBudget[Attachment]) -> None:
         resume = attach.resume
         self.client_id = attach.client_id
         self.is_closed = False
-        self.is_reading = resume is None or resume.next_offset < resume.backlog_end
+        self.is_reading = resume is None
         """Whether it waits for a read; initially, for that of its backlog."""
+        self.is_resumed = resume is not None
+        """Whether its connection has had an earlier attachment."""
         self.next_offset = resume.next_offset if resume else 0
-        """Where the next read of the log starts. Earlier messages are ignored."""
-        self.sent, self.most_unknown = attach.sent, min(attach.most_unknown, _MAX_MESSAGES)
+        """Where it has to catch up from. Earlier messages are ignored."""
+        self.backlog_end = resume.backlog_end if resume else 0
+        self.sent = attach.sent
+        self.most_unknown = min(attach.most_unknown, _MAX_MESSAGES)
         self.max_messages = min(attach.max_messages, _MAX_MESSAGES)
+        self.byte_credit = self._message_credit = 0
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
+        self._counts_memory = attach.counts_memory
         self._id = attach.attachment
-        self._backlog_end = resume.backlog_end if resume else None
+        self._budget = budget
         self._deduplication = dict(resume.deduplication) if resume else {}
-        self._queue: OrderedDict[int, tuple[Message, int | None]] = OrderedDict()
+        self._queue: OrderedDict[int, tuple[Message, int | None, int]] = OrderedDict()
+        """By offset: the message, its timestamp and its size."""
+        self._unread = BitMap64()
+        self._stored_from = 0
+        """The store lacks the unread messages before this offset."""
         self._held: list[tuple[Message | Event, int | None]] | None = None
-        self._bytes = self._held_bytes = self._message_credit = self._byte_credit = self._cleared = 0
+        self._bytes = self._held_bytes = self._cleared = 0
         self._summary: BacklogSummary | None = None
         self._is_following = False
-        self._logged_backlog: Sequence[int] = ()
-        self._logged_end = 0
-        """A backlog that is read from the log: its offsets, and where it ends."""
-
-    @property
-    def is_resumed(self) -> bool:
-        """Whether its connection has had an earlier attachment."""
-        return self._backlog_end is not None
+        if resume is not None and (rest := range(resume.next_offset, resume.backlog_end)):
+            if (offsets := decode_offsets(resume.backlog, rest)) is None:
+                self.is_reading = True
+            else:
+                self._unread, self.next_offset = offsets, rest.stop
 
     @property
     def can_send(self) -> bool:
         """Whether `delivery` would contain a message."""
-        return bool(self._queue) and self._message_credit > 0 and self._byte_credit > 0
+        return bool(self._queue) and self._message_credit > 0 and self.byte_credit > 0
 
-    def claim_catch_up(self) -> bool:
-        """True once when it is behind, empty and has credit; the caller must then `replay` the log."""
-        if self._is_following or self.is_reading or self._queue:
+    def close(self) -> None:
+        """Free its memory, and end its reads."""
+        self.is_closed = True
+        self.evict()
+        self._charge()
+
+    def evict(self) -> None:
+        """Keep only the offsets of its messages."""
+        self._unread.update(self._queue)
+        self._queue.clear()
+        self._bytes = self._stored_from = 0
+        self._take_held()
+
+    # reads
+
+    def claim_read(self) -> bool:
+        """True once when it is behind, empty and has credit; the caller must then read from `read_from`."""
+        if self.is_reading or self._queue or (self._is_following and not self._unread):
             return False
-        self.is_reading = self._message_credit > 0 and self._byte_credit > 0
+        self.is_reading = self._message_credit > 0 and self.byte_credit > 0
         return self.is_reading
+
+    @property
+    def read_from(self) -> int:
+        """The first offset that it needs."""
+        return self._unread.min() if self._unread else self.next_offset
+
+    def read_until(self, live: int) -> int:
+        """Where a read of the log can end, given the cursor's position."""
+        return self._unread.max() + 1 if self._unread else live
+
+    @property
+    def reads_store(self) -> bool:
+        """Whether the next read is for `take_page`, and not for `replay`."""
+        return bool(self._unread) and self._stored_from <= self._unread.min() < self.backlog_end
 
     def hold(self) -> None:
         """Set live records aside from now on, while the caller reads everything before them."""
-        self._held, self._held_bytes = [], 0
+        self._held, self._held_bytes = None if self._is_following else [], 0
 
-    def loaded(
-        self,
-        backlog: PendingBacklog[Message],
-        end: int,
-        deduplication: dict[int, int],
-        trimmed: Sequence[int] = (),
-    ) -> None:
-        """Take the backlog and the deduplication state as of offset `end`, which may be ahead of the live records.
+    def loaded(self, backlog: Backlog, end: int, trimmed: Iterable[int] = ()) -> None:
+        """Take the backlog as of offset `end`, which may be ahead of the live records.
 
-        `trimmed` has the ascending offsets of further messages of the backlog, which only the log has.
+        `trimmed` has the offsets of further messages of the backlog, which only the log has.
         """
-        if self._backlog_end is None:
-            self._deduplication = dict(deduplication)
-        else:  # the store may have trimmed later messages
-            end, self._held = self._backlog_end, None
-        wanted = range(max(self.next_offset, self._cleared), end)
-        backlog.cleared(self._cleared)
-        stored = {at: one for at, one in backlog.pending.items() if at in wanted}
-        received = sorted(at for at in backlog.received_offsets if at in wanted)
-        if logged := array("q", (at for at in trimmed if at in wanted)):
-            # There may be any number, so it catches up from the first. The log has the stored ones too.
-            self._logged_backlog, self._logged_end = array("q", merge(logged, stored)), end
-            self.next_offset, last, self._held = self._logged_backlog[0], self._logged_backlog[-1], None
+        if self.is_resumed:  # the store may have trimmed later messages
+            self._take_held()
         else:
-            self._queue = OrderedDict((at, (one, None)) for at, one in stored.items())
-            self._bytes, last = sum(len(one.value) for one in stored.values()), max(stored, default=-1)
-            self.replay((), end, is_last=True)
-        self._summary = BacklogSummary(last, received, end, deduplication)
+            self.backlog_end, self._deduplication = end, dict(backlog.deduplication)
+        wanted = range(max(self.next_offset, self._cleared), self.backlog_end)
+        offsets = self._unread = BitMap64([at for at in (*backlog.offsets, *trimmed) if at in wanted])
+        self._summary = BacklogSummary(
+            last_offset=offsets.max() if offsets else -1,
+            received=sorted(at for at in backlog.received if at in wanted),
+            end=self.backlog_end,
+            deduplication=backlog.deduplication,
+            offsets=encode_offsets(offsets),
+        )
+        self._fill(backlog.first_messages())
+        self._catch_up((), self.backlog_end, is_last=True)
         self.is_reading = False
 
-    def replay(self, records: Iterable[Message | Event], end: int, *, is_last: bool) -> None:
-        """Take the client's records from `next_offset` to `end`; `is_last` if the held ones follow without a gap."""
-        held, self._held = self._held, None
-        self._is_following, self.is_reading = True, False
+    def take_page(self, start: int, messages: Sequence[Message], end: int | None) -> None:
+        """Take what the store has from `start` to `end`, which is None if it has nothing."""
+        self.is_reading = False
+        if start <= self.read_from:
+            self._stored_from = messages[0].offset if messages else end or self.backlog_end
+            self._fill(messages)
+
+    def replay(self, records: Sequence[Message | Event], offsets: range, *, is_last: bool) -> None:
+        """Take the client's records in a range of the log; `is_last` if the held ones follow without a gap."""
+        start, self.is_reading = self.read_from, False
+        if self._unread:
+            self._take_held()
+            if start >= offsets.stop:
+                self.is_reading = True
+                return
+            # What retention has deleted is skipped, unless the store may have it.
+            end = offsets.stop if start >= self.backlog_end else min(offsets.stop, self._stored_from)
+            self._fill([one for one in records if isinstance(one, Message)], range(offsets.start, end))
+        elif not self._is_following and offsets.start <= start:
+            self._catch_up(records, offsets.stop, is_last=is_last)
+
+    def _fill(self, messages: Iterable[Message], complete: range = range(0)) -> None:
+        """Queue the first unread messages. There are no others at the `complete` offsets."""
+        found = {one.offset: one for one in messages}
+        while self._unread and not (self._queue and self._bytes >= self._max_bytes):
+            offset = self._unread.min()
+            if (message := found.get(offset)) is not None:
+                size = message.memory_bytes
+                self._queue[offset] = message, None, size
+                self._bytes += size
+            elif offset not in complete:
+                break
+            self._unread.remove(offset)
+        self._charge()
+
+    def _catch_up(self, records: Iterable[Message | Event], end: int, *, is_last: bool) -> None:
+        held, self._is_following = self._take_held(), True
         for record in records:
             self.take(record, None)
         if not self._is_following:  # it overflowed
@@ -109,65 +175,84 @@ class Attachment:
             for entry in held:
                 self.take(*entry)
         else:
-            self._is_following, self.is_reading = False, True
+            self._is_following, self.is_reading = False, self._bytes < self.byte_credit
+
+    def _take_held(self) -> list[tuple[Message | Event, int | None]] | None:
+        held, self._held, self._held_bytes = self._held, None, 0
+        return held
+
+    # live records and credit
 
     def take(self, record: Message | Event, at_ms: int | None) -> bool:
         """Take the client's next record; returns whether a delivery is due."""
         if self._held is not None:
             self._held.append((record, at_ms))
-            self._held_bytes += len(record.value if isinstance(record, Message) else record.offsets)
+            self._held_bytes += memory_of(record)
             if len(self._held) > self.max_messages or self._held_bytes > self._max_bytes:
-                self._held = None
+                self._take_held()
+            self._charge()
         if isinstance(record, Event):
             return self._apply(record)
         if self._is_following and record.offset >= self.next_offset:
-            size = self._bytes + len(record.value)
-            if self._queue and (len(self._queue) >= self.max_messages or size > self._max_bytes):
-                self._is_following, self.next_offset = False, record.offset
-            elif self._is_wanted(record) and record.offset >= self._cleared:
-                self._queue[record.offset] = record, at_ms
-                self._bytes = size
+            self._append(record, at_ms)
         # Even without credit: the page's source offsets keep a later subscription from getting this message.
         return True
 
     def grant(self, credit: Credit) -> None:
         """Allow more messages to be sent."""
         self._message_credit += credit.messages
-        self._byte_credit += credit.size
+        self.byte_credit += credit.size
 
     def delivery(self, room: int) -> tuple[Delivery, int]:
         """Dequeue about `room` bytes, as far as the credit allows. Also returns the room that is left."""
         messages = []
-        while room > 0 and self._queue and self._message_credit > 0 and self._byte_credit > 0:
-            _, entry = self._queue.popitem(False)
-            messages.append(entry)
-            size = len(entry[0].value)
+        while room > 0 and self._queue and self._message_credit > 0 and self.byte_credit > 0:
+            _, (message, at_ms, size) = self._queue.popitem(False)
+            messages.append((message, at_ms))
             self._bytes -= size
-            self._byte_credit -= size
+            self.byte_credit -= size if self._counts_memory else len(message.value)
             self._message_credit -= 1
-            room -= size + _ENCODING_BYTES + len(encode(entry[0].headers))
+            room -= size - MESSAGE_BYTES + _ENCODING_BYTES
+        self._charge()
         summary, self._summary = self._summary, None
         if summary is not None:
-            room -= _OFFSET_BYTES * len(summary.deduplication)
-        behind = next(iter(self._queue), None if self._is_following else self.next_offset)
+            room -= _OFFSET_BYTES * len(summary.deduplication) + len(summary.offsets)
+        is_current = self._is_following and not self._unread
+        behind = next(iter(self._queue), None if is_current else self.read_from)
         return Delivery(self._id, messages, summary, self._cleared, behind), room
 
-    def _is_wanted(self, message: Message) -> bool:
-        if message.offset < self._logged_end:
-            return has_offset(self._logged_backlog, message.offset)
-        return advance_offsets(self._deduplication, message)
+    def _append(self, message: Message, at_ms: int | None) -> None:
+        unread = len(self._unread)
+        count, size = len(self._queue) + unread, 0 if unread else message.memory_bytes
+        if count and (count >= self.max_messages or self._bytes + size > self._max_bytes):
+            self._is_following, self.next_offset = False, message.offset
+        elif advance_offsets(self._deduplication, message) and message.offset >= self._cleared:
+            if unread:
+                self._unread.add(message.offset)
+                return
+            self._queue[message.offset] = message, at_ms, size
+            self._bytes += size
+            if self._bytes > RESERVED_BYTES:
+                self._charge()
 
     def _apply(self, event: Event) -> bool:
         # A late `received` of an earlier connection is ignored: the client got no PUBREL there, so it expects the
         # PUBLISH again.
         if event.kind is EventKind.CLEARED:
             self._cleared = max(self._cleared, event.offset)
-            self._discard({offset for offset in self._queue if offset < event.offset})
+            self._discard([at for at in (*self._queue, *self._unread) if at < event.offset])
             return True
-        if event.kind is EventKind.ACKED and (acked := set(filter(self._queue.__contains__, event.offsets))):
-            self._discard(acked)
-            return True
-        return False
+        return event.kind is EventKind.ACKED and self._discard(event.offsets)
 
-    def _discard(self, offsets: set[int]) -> None:
-        self._bytes -= sum(len(self._queue.pop(offset)[0].value) for offset in offsets)
+    def _discard(self, offsets: Sequence[int]) -> bool:
+        """Returns whether it had any of them."""
+        queued = set(filter(self._queue.__contains__, offsets))
+        unread = [at for at in offsets if at in self._unread] if self._unread else []
+        for offset in queued:
+            self._bytes -= self._queue.pop(offset)[2]
+        for offset in unread:
+            self._unread.discard(offset)
+        return bool(queued or unread)
+
+    def _charge(self) -> None:
+        self._budget.charge(self, self._bytes + self._held_bytes)

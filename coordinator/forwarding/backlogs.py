@@ -2,51 +2,33 @@
 
 from __future__ import annotations
 
-import logging
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from array import array
+from bisect import bisect_right
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import groupby
 from typing import NamedTuple
 
-from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PendingBacklog, has_offset, is_shared, unfinished_in
+from contracts.persisted_log import has_offset, is_shared, unfinished_in
 from contracts.persisted_record import Event, EventKind, Message, encode_key
+from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
-from sluicemq.formats.errors import RecordError
-from stores.port import ClientBacklog, Store
-
-log = logging.getLogger(__name__)
-
-
-def fold_backlog(
-    key: str, stored: ClientBacklog, later: Iterable[Message | Event]
-) -> PendingBacklog[Message]:
-    """Apply the records after the store's position to a stored backlog."""
-    records = []
-    for one in stored.messages:
-        try:
-            records.append(persisted_record.decode(one.offset, encode_key(key), one.value, one.headers))
-        except (RecordError, ValueError, TypeError, AttributeError) as error:  # also damaged header JSON
-            log.warning("Skipping stored message %s: %s", one.offset, error)
-    backlog: PendingBacklog[Message] = PendingBacklog(received=stored.received)
-    for record in (*records, *later):
-        if isinstance(record, Message):
-            backlog.add(record.offset, record)
-        elif record.kind is EventKind.TRIMMED:
-            [below] = record.offsets
-            backlog.acked([at for at, one in backlog.pending.items() if at < below and not is_shared(one)])
-        else:
-            backlog.apply(record)
-    return backlog
+from stores.port import PAGE_BYTES, Store
 
 
 class Queue(NamedTuple):
     """What is queued under a key."""
 
     messages: list[Message]
-    """In offset order."""
+    """The first page, in offset order."""
     trimmed: range
     """Where the log can have further shared messages of a member, which the store's limit has trimmed."""
+    unread: Sequence[int] = ()
+    """The ascending offsets of the messages after that page."""
+    unread_shared: Sequence[int] = ()
+    """In a member's queue, those of them that come from a share group."""
 
 
 class Backlogs:
@@ -66,10 +48,17 @@ class Backlogs:
         partition = self._partition(key)
         with self._lock:
             end = self._ranges.end(partition)
-            stored = self._store.backlog(partition, key)
-            later = self._ranges.read(partition, {key: stored.position}, end)[key].records
-        trimmed = range(0) if any(map(_is_cleared, later)) else stored.trimmed
-        return Queue(list(fold_backlog(key, stored, later).pending.values()), trimmed)
+            stored = self._store.backlog(partition, key, PAGE_BYTES)
+            backlog = Backlog(key, stored, Room(PAGE_BYTES))
+            self._ranges.complete(partition, {key: backlog}, end)
+        messages = backlog.first_messages()
+        unread = array("q", backlog.offsets)[len(messages) :]
+        shared = array("q", (at for at in unread if at in backlog.shared))
+        return Queue(messages, range(0) if backlog.is_cleared else stored.trimmed, unread, shared)
+
+    def messages(self, key: str, offsets: Sequence[int]) -> Iterator[Message]:
+        """The messages at ascending offsets, page by page: from the store, or else the log. Raises as `read`."""
+        return stored_or_logged(self._store, self._partition(key), key, offsets, partial(self.logged, key))
 
     def unfinished(self, key: str, trimmed: range, *, has_ended: bool = False) -> Sequence[int]:
         """The offsets of the shared messages in a `Queue.trimmed`; raises `KafkaException`.
@@ -102,6 +91,26 @@ class Backlogs:
 
     def _partition(self, key: str) -> int:
         return partition_of(encode_key(key), self._partitions)
+
+
+def stored_or_logged(
+    store: Store,
+    partition: int,
+    key: str,
+    offsets: Sequence[int],
+    logged: Callable[[Sequence[int]], Iterable[Message]],
+) -> Iterator[Message]:
+    """The messages at ascending offsets, page by page. `logged` reads those that the store lacks."""
+    done = 0
+    while done < len(offsets) and (page := store.page(partition, key, offsets[done], PAGE_BYTES)):
+        end = bisect_right(offsets, page[-1].offset, done)
+        found = {one.offset: one for one in decode_stored(key, page)}
+        for is_stored, run in groupby(offsets[done:end], found.__contains__):
+            some = list(run)
+            yield from map(found.__getitem__, some) if is_stored else logged(some)
+        done = end
+    if done < len(offsets):
+        yield from logged(offsets[done:])
 
 
 def _is_cleared(record: Message | Event) -> bool:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from itertools import cycle
 
 from coordinator.forwarding.attachment import Attachment
+from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
@@ -27,9 +28,14 @@ class CatchUp:
     """
 
     def __init__(
-        self, cursor: PersistedLogCursor, ranges: OffsetRangeReader, changed: Callable[[Attachment], None]
+        self,
+        cursor: PersistedLogCursor,
+        ranges: OffsetRangeReader,
+        budget: QueueBudget,
+        changed: Callable[[Attachment], None],
     ) -> None:
         self._cursor, self._ranges, self._changed = cursor, ranges, changed
+        self._budget = budget
         self._behind: set[Attachment] = set()
         self._task: asyncio.Task[None] | None = None
 
@@ -46,10 +52,12 @@ class CatchUp:
 
     async def _run(self) -> None:
         for is_newest in cycle((True, False)):
-            self._behind = {one for one in self._behind if one.is_reading and not one.is_closed}
+            if self._behind:
+                await self._budget.wait_for_room()
+            self._behind = {one for one in self._behind if not one.is_closed}
             if not self._behind:
                 return
-            positions = [one.next_offset for one in self._behind]
+            positions = [one.read_from for one in self._behind]
             try:
                 await self._read(max(positions) if is_newest else min(positions))
             except KafkaException as error:
@@ -58,9 +66,9 @@ class CatchUp:
 
     async def _read(self, start: int) -> None:
         live = self._cursor.position
-        end = min(start + _SLICE, live)
-        served = [one for one in self._behind if start <= one.next_offset < start + _SLICE]
-        if end == live:
+        served = [one for one in self._behind if start <= one.read_from < start + _SLICE]
+        end = min(start + _SLICE, max(one.read_until(live) for one in served))
+        if end >= live:
             for attachment in served:
                 attachment.hold()
         clients = {one.client_id for one in served}
@@ -69,6 +77,12 @@ class CatchUp:
             self._ranges.thread, self._ranges.scan, self._cursor.partition, clients, range(start, end), limit
         )
         for attachment in served:
-            attachment.replay(found.get(attachment.client_id, ()), reached, is_last=reached == live)
-            if not attachment.is_closed and (attachment.can_send or not attachment.is_reading):
+            if attachment.is_closed:
+                continue
+            attachment.replay(
+                found.get(attachment.client_id, ()), range(start, reached), is_last=reached >= live
+            )
+            if not attachment.is_reading:
+                self._behind.remove(attachment)
+            if attachment.can_send or not attachment.is_reading:
                 self._changed(attachment)

@@ -13,6 +13,7 @@ from contracts.attachment_record import StreamUpdate
 from contracts.persisted_log import Position
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding import recent_records
+from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
@@ -53,6 +54,7 @@ class Forwarder:
         self._topic, self._counters = context.topics.persisted, context.counters
         self._store, self._outlets, self._appender = store, outlets, context.appender
         self._recent_bytes = recent_records.MAX_BYTES // context.partitions[self._topic]
+        self._budget = QueueBudget(context.config.delivery_buffer_bytes // 4)  # an edge has the rest
         self._loop = asyncio.get_running_loop()
         self._ranges = OffsetRangeReader(context.kafka, self._topic)
         self._reader = LogReader(
@@ -103,7 +105,9 @@ class Forwarder:
                 self._appender.append(self._topic, value, key, headers, lambda *_: None, number)
 
         cursor = PersistedLogCursor(number, tenure.start, self._counters, self._recent_bytes)
-        partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end, append)
+        partition = ForwardedPartition(
+            cursor, self._store, self._ranges, self._outlets, tenure.end, append, self._budget
+        )
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
         self._owned[number] = _Owned(tenure, partition, version)
         for listener in self._listeners:

@@ -9,10 +9,10 @@ from itertools import islice
 from typing import NamedTuple
 
 from contracts.overflow import Overflow
-from contracts.persisted_log import PendingBacklog, has_offset, is_shared
+from contracts.persisted_log import has_offset, is_shared
 from contracts.persisted_record import Message
 from coordinator.forwarding.attachment import Attachment
-from coordinator.forwarding.backlogs import fold_backlog
+from coordinator.forwarding.backlog import Backlog, Room
 from coordinator.forwarding.cursor import PersistedLogCursor, Tail
 from coordinator.forwarding.overflows import Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
@@ -20,7 +20,7 @@ from kafkaio import KafkaException
 from kafkaio.retried_batches import RetriedBatches
 from sluicemq.formats.headers import QOS
 from stores.errors import StoreUnavailableError
-from stores.port import ClientBacklog, Store
+from stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _BATCH = 256  # clients; the first of a reconnect storm need not wait for the last
 _PER_READ = 32  # clients in one request, during which Redis serves nobody else
@@ -28,14 +28,13 @@ _PER_READ = 32  # clients in one request, during which Redis serves nobody else
 
 class _Loaded(NamedTuple):
     attachment: Attachment
-    backlog: PendingBacklog[Message]
+    backlog: Backlog
     end: int
-    deduplication: dict[int, int]
     overflow: Overflow
 
 
 class BacklogLoader:
-    """For one partition. Clients that attach together share one read of the log."""
+    """For one partition. Clients that attach together share one read of the log, and one page of first messages."""
 
     def __init__(
         self,
@@ -84,14 +83,14 @@ class BacklogLoader:
         for attachment in attachments:
             if attachment.is_closed:
                 continue
-            own, (backlog, deduplication) = stored[attachment.client_id], backlogs[attachment.client_id]
+            own, backlog = stored[attachment.client_id], backlogs[attachment.client_id]
             own_end = max(end, own.position.next_offset if own.position else 0)
             if own.overflow is None:
-                attachment.loaded(backlog, own_end, deduplication)
+                attachment.loaded(backlog, own_end)
                 self._loaded(attachment)
                 continue
-            loaded = _Loaded(attachment, backlog, own_end, deduplication, own.overflow)
-            if own.trimmed or attachment.most_unknown:
+            loaded = _Loaded(attachment, backlog, own_end, own.overflow)
+            if own.trimmed or attachment.most_unknown or attachment.is_resumed:
                 self._slow.add(loaded)
             else:
                 self._finish(loaded, (), attachment.sent)
@@ -100,45 +99,51 @@ class BacklogLoader:
         for one in batch:
             attachment, overflow = one.attachment, one.overflow
             find = partial(self._ranges.unfinished, self._cursor.partition, attachment.client_id, end=one.end)
-            shares = await find(overflow.shared, is_shared)
+            if attachment.is_resumed:  # it is owed whatever the store has trimmed since it connected
+                owed = range(overflow.first, min(overflow.last + 1, attachment.backlog_end))
+                logged = await find(owed, lambda _: True) if attachment.next_offset < owed.stop else ()
+            else:
+                logged = await find(overflow.shared, is_shared)
             sent = await find(overflow.offsets, _is_qos_2) if attachment.most_unknown else attachment.sent
             if not attachment.is_closed:
-                self._finish(one, shares, sent)
+                self._finish(one, logged, sent)
 
-    def _finish(self, loaded: _Loaded, shares: Sequence[int], sent: Sequence[int]) -> None:
-        """Load a queue that the store has trimmed, given its trimmed shared messages and those that may be sent."""
-        attachment, backlog, end, deduplication, overflow = loaded
+    def _finish(self, loaded: _Loaded, logged: Sequence[int], sent: Sequence[int]) -> None:
+        """Load a queue that the store has trimmed, given the trimmed messages to deliver and those that may be sent."""
+        attachment, backlog, end, overflow = loaded
         if not attachment.is_resumed:  # or it has got, or will get, a part of the overflow from the log
             # The client may wait for their PUBREL, and until then ignores a message with the same packet id (I5).
-            trimmed = (at for at in sent if at in overflow.offsets and not has_offset(shares, at))
-            lost = (at for at in trimmed if at not in backlog.pending and at not in backlog.received_offsets)
+            trimmed = (at for at in sent if at in overflow.offsets and not has_offset(logged, at))
+            lost = (at for at in trimmed if at not in backlog.offsets and at not in backlog.received)
             released = list(islice(lost, attachment.most_unknown or None))
-            backlog.received(released)
-            first = min(overflow.last + 1, next(iter(backlog.pending), end))
-            self._overflows.loaded(attachment.client_id, first, None if shares else overflow, released)
-        attachment.loaded(backlog, end, deduplication, shares)
+            backlog.received.update(released)
+            first = min(overflow.last + 1, next(iter(backlog.offsets), end))
+            self._overflows.loaded(attachment.client_id, first, None if logged else overflow, released)
+        attachment.loaded(backlog, end, logged)
         self._loaded(attachment)
 
     async def _read_store(self, clients: list[str]) -> dict[str, ClientBacklog]:
-        groups = (clients[start : start + _PER_READ] for start in range(0, len(clients), _PER_READ))
-        reads = (asyncio.to_thread(self._store.backlogs, self._cursor.partition, group) for group in groups)
+        groups = [clients[start : start + _PER_READ] for start in range(0, len(clients), _PER_READ)]
+        read = partial(self._store.backlogs, self._cursor.partition)
+        reads = (asyncio.to_thread(read, group, PAGE_BYTES // len(groups)) for group in groups)
         return {client_id: one for found in await asyncio.gather(*reads) for client_id, one in found.items()}
 
     def _complete(
         self, stored: Mapping[str, ClientBacklog], recent: Mapping[str, tuple[int, Tail] | None], end: int
-    ) -> dict[str, tuple[PendingBacklog[Message], dict[int, int]]]:
-        later: dict[str, Tail] = {}
-        for client_id, backlog in stored.items():
+    ) -> dict[str, Backlog]:
+        room, unknown = Room(PAGE_BYTES), {}
+        backlogs = {client_id: Backlog(client_id, own, room) for client_id, own in stored.items()}
+        for client_id, backlog in backlogs.items():
             begin = backlog.position.next_offset if backlog.position else 0
             if (known := recent[client_id]) is not None and known[0] <= begin <= end:
-                records, deduplication = known[1]
-                later[client_id] = Tail([one for one in records if one.offset >= begin], deduplication)
-        if starts := {name: backlog.position for name, backlog in stored.items() if name not in later}:
-            later |= self._ranges.read(self._cursor.partition, starts, end)
-        return {
-            client_id: (fold_backlog(client_id, stored[client_id], records), deduplication)
-            for client_id, (records, deduplication) in later.items()
-        }
+                records, backlog.deduplication = known[1]
+                for record in records:
+                    if record.offset >= begin:
+                        backlog.take(record)
+            else:
+                unknown[client_id] = backlog
+        self._ranges.complete(self._cursor.partition, unknown, end)
+        return backlogs
 
 
 def _is_qos_2(message: Message) -> bool:

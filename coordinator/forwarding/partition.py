@@ -10,11 +10,13 @@ from functools import partial
 from contracts.attachment_record import StreamUpdate
 from contracts.link.forwarding import Attach, Command, Credit
 from coordinator.forwarding.attachment import Attachment
+from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.catch_up import CatchUp
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.loading import BacklogLoader
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.overflows import Append, Overflows
+from coordinator.forwarding.paging import BacklogPager
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.stream import Stream
 from kafkaio import Message as KafkaMessage
@@ -40,11 +42,14 @@ class ForwardedPartition:
         outlets: Outlets,
         end: int,
         append: Append,
+        budget: QueueBudget,
     ) -> None:
         """`end` is the partition's end at the takeover; no page reports an earlier position."""
         self.cursor = cursor
         self._outlets, self._takeover_end = outlets, end
-        self._catch_up = CatchUp(cursor, ranges, self._loaded)
+        self._catch_up = CatchUp(cursor, ranges, budget, self._loaded)
+        self._pager = BacklogPager(cursor.partition, store, budget, self._loaded)
+        self._budget = budget
         self._loop = asyncio.get_running_loop()
         self._streams: dict[tuple[str, str], Stream] = {}
         # A client can have several: a late request of a superseded edge must not displace the current one.
@@ -59,6 +64,7 @@ class ForwardedPartition:
         """End all streams. Their next heartbeats reach the next forwarder."""
         self._loader.stop()
         self._catch_up.stop()
+        self._pager.stop()
         self._overflows.stop()
         for stream in list(self._streams.values()):
             self._close_stream(stream)
@@ -112,12 +118,12 @@ class ForwardedPartition:
             attachment.grant(command)
             if attachment.can_send:
                 self._mark_due(stream, attachment)
-            elif attachment.claim_catch_up():
-                self._catch_up.add(attachment)
+            elif attachment.claim_read():
+                self._read(attachment)
         elif attachment is not None:
             self._detach(stream, attachment)
         if isinstance(command, Attach):
-            self._attach(stream, Attachment(command))
+            self._attach(stream, Attachment(command, self._budget))
 
     def _attach(self, stream: Stream, attachment: Attachment) -> None:
         if len(stream.attachments) >= MAX_ATTACHMENTS:
@@ -130,7 +136,8 @@ class ForwardedPartition:
             self._loader.load(attachment)
 
     def _detach(self, stream: Stream, attachment: Attachment) -> None:
-        client_id, attachment.is_closed = attachment.client_id, True
+        client_id = attachment.client_id
+        attachment.close()
         stream.due.pop(attachment, None)
         del stream.attachments[client_id], self._clients[client_id][attachment]
         if not self._clients[client_id]:
@@ -142,6 +149,9 @@ class ForwardedPartition:
             self._due.discard(stream)
             for attachment in list(stream.attachments.values()):
                 self._detach(stream, attachment)
+
+    def _read(self, attachment: Attachment) -> None:
+        (self._pager if attachment.reads_store else self._catch_up).add(attachment)
 
     def _loaded(self, attachment: Attachment) -> None:
         self._mark_due(self._clients[attachment.client_id][attachment], attachment)
@@ -160,7 +170,7 @@ class ForwardedPartition:
         remote = sum(self._outlets.local(stream.node) is None for stream in self._due)
         self._timer, self._paused_until = None, now + min(remote * _PAUSE_PER_PAGE, _MAX_PAUSE)
         for stream in [stream for stream in self._due if self._outlets.has_room(stream.node)]:
-            page = stream.page(self.cursor.position, sources, self._catch_up.add, now)
+            page = stream.page(self.cursor.position, sources, self._read, now)
             self._outlets.send(stream, page, partial(self._close_stream, stream))
             if stream.due:
                 self._paused_until = now  # the page was full

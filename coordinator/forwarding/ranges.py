@@ -9,8 +9,9 @@ from threading import Event as Flag
 
 from contracts.client_offsets import client_offsets
 from contracts.persisted_log import Position, Repeats, unfinished_in
-from contracts.persisted_record import Event, EventKind, Message, encode_key
-from coordinator.forwarding.cursor import Tail, decode_record
+from contracts.persisted_record import Event, Message, encode_key
+from coordinator.forwarding.backlog import Backlog
+from coordinator.forwarding.cursor import decode_record
 from kafkaio import Kafka
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
@@ -18,7 +19,7 @@ from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from sluicemq.formats.errors import RecordError
 
-_SCAN_BYTES = 16 << 20  # bounds the memory and the duration of one scan
+_SCAN_BYTES = 8 << 20  # bounds the memory and the duration of one scan
 _FOLLOWED = 5_000  # records that are decoded before the caller can stop
 
 
@@ -39,16 +40,12 @@ class OffsetRangeReader:
         """A partition's high watermark; raises `KafkaException`."""
         return self._offsets.end(self._topic, partition)
 
-    def read(self, partition: int, starts: Mapping[str, Position | None], end: int) -> dict[str, Tail]:
-        """Each client's records from its stored position up to `end`, deduplicated; raises `KafkaException`.
-
-        Acknowledged messages are left out: while the sink is down, the range holds all traffic since it stopped.
-        """
+    def complete(self, partition: int, backlogs: Mapping[str, Backlog], end: int) -> None:
+        """Apply each client's records from its stored position up to `end`, deduplicated; raises `KafkaException`."""
         views: dict[int, Repeats] = {}
-        for start in starts.values():
+        for backlog in backlogs.values():
             # A stored position has only its own client's deduplication state, so merge those at the same offset.
-            views.setdefault(_begin(start), Repeats()).include(_repeats(start))
-        found: dict[str, dict[int, Message | Event]] = {client_id: {} for client_id in starts}
+            views.setdefault(_begin(backlog.position), Repeats()).include(_repeats(backlog.position))
         for message in self._ranges.records(self._topic, partition, min(views, default=end), end):
             record = _decode(message)
             if record is None:
@@ -56,12 +53,10 @@ class OffsetRangeReader:
             for begin, repeats in views.items():
                 if record.offset < begin or (isinstance(record, Message) and _is_repeat(repeats, record)):
                     continue
-                if record.client_id in starts and _begin(starts[record.client_id]) == begin:
-                    _collect(found[record.client_id], record)
-        return {
-            client_id: Tail(list(found[client_id].values()), client_offsets(views[_begin(start)], client_id))
-            for client_id, start in starts.items()
-        }
+                if (own := backlogs.get(record.client_id)) is not None and _begin(own.position) == begin:
+                    own.take(record)
+        for client_id, backlog in backlogs.items():
+            backlog.deduplication = client_offsets(views[_begin(backlog.position)], client_id)
 
     def scan(
         self, partition: int, clients: Iterable[str], offsets: range, limit: int
@@ -75,7 +70,7 @@ class OffsetRangeReader:
                 found.setdefault(record.client_id, []).append(record)
                 limit -= 1
                 if isinstance(record, Message):
-                    room -= sum(len(value or b"") for _, value in record.headers)
+                    room -= record.memory_bytes - len(record.value)
             if room <= 0 or limit <= 0:
                 return found, offset_of(message) + 1
         return found, offsets.stop
@@ -116,14 +111,6 @@ class OffsetRangeReader:
         self._stopping.set()
         for thread in (self.thread, self._slow_thread):
             thread.shutdown(wait=True, cancel_futures=True)
-
-
-def _collect(records: dict[int, Message | Event], record: Message | Event) -> None:
-    records[record.offset] = record
-    if isinstance(record, Event) and record.kind is EventKind.ACKED:
-        for offset in record.offsets:
-            if isinstance(records.get(offset), Message):
-                del records[offset]
 
 
 def _begin(start: Position | None) -> int:

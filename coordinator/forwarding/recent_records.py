@@ -7,13 +7,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from contracts.persisted_record import Event, Message
+from contracts.persisted_record import MESSAGE_BYTES, Event, Message
 
 MAX_BYTES = 64 << 20
 """For all partitions together."""
 _SECONDS = 30.0
 """How long a record is kept at least, if there is room. A working sink is about two of its batches behind."""
-_RECORD_BYTES = 1_200  # the memory of a decoded message and its usual headers
 _OFFSET_BYTES = 40
 
 
@@ -31,7 +30,7 @@ class RecentRecords:
     def add(self, record: Message | Event) -> None:
         """Take the next record."""
         self._newer[record.client_id].append(record)
-        self._room -= _size(record)
+        self._room -= memory_of(record)
         if self._room < 0:
             self._drop_older(record.offset + 1)
 
@@ -50,8 +49,8 @@ class RecentRecords:
         self.start, self._newer_start = self._newer_start, position
 
 
-def _size(record: Message | Event) -> int:
+def memory_of(record: Message | Event) -> int:
     """An estimate of its memory."""
     if isinstance(record, Event):
-        return _RECORD_BYTES + _OFFSET_BYTES * len(record.offsets)
-    return _RECORD_BYTES + record.content_bytes
+        return MESSAGE_BYTES + _OFFSET_BYTES * len(record.offsets)
+    return record.memory_bytes

@@ -41,9 +41,9 @@ class Stream:
         return bool(self.attachments) and (is_stale or idle >= self._probe_interval)
 
     def page(
-        self, position: int, sources: dict[int, int], catch_up: Callable[[Attachment], None], now: float
+        self, position: int, sources: dict[int, int], read: Callable[[Attachment], None], now: float
     ) -> Page:
-        """The next page. Attachments that have run empty behind the cursor are passed to `catch_up`."""
+        """The next page. Attachments that have run empty behind the cursor are passed to `read`."""
         self._probe_interval = _FIRST_PROBE if self.due else self._probe_interval * _PROBE_BACKOFF
         self._sent_at, self._sent_position = now, position
         deliveries, room = [], PAGE_BYTES
@@ -53,8 +53,8 @@ class Stream:
             deliveries.append(delivery)
             if attachment.can_send:
                 self.due[attachment] = position
-            elif attachment.claim_catch_up():
-                catch_up(attachment)
+            elif attachment.claim_read():
+                read(attachment)
         return Page(position, sources, deliveries, next(iter(self.due.values()), position))
 
     def frame(self, page: Page | bytes, *, is_partial: bool = False) -> Frame:

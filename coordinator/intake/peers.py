@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections import Counter, defaultdict, deque
 from collections.abc import Mapping
 from functools import partial
 
@@ -12,9 +13,13 @@ from coordinator.context import CoordinatorContext
 from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.logs import report
 from coordinator.services import Peer
+from kafkaio import KafkaError, Message
 from sluicemq.formats.errors import ContractError
 
 log = logging.getLogger(__name__)
+
+_IN_FLIGHT_BYTES = 2 << 20
+"""For each edge. Further events wait unencoded, so the pages of one retained message share its payload (I24)."""
 
 Epochs = Mapping[str, tuple[str, int]]
 """The incarnation and epoch of each edge that this coordinator serves."""
@@ -27,6 +32,8 @@ class RemotePeers:
         self._context, self._services, self._counters = context, context.services, context.counters
         self._epochs: Epochs = {}
         self._peers: dict[str, Peer] = {}
+        self._unsent: defaultdict[str, deque[tuple[tuple[str, int], int, Event]]] = defaultdict(deque)
+        self._in_flight: Counter[str] = Counter()
 
     def update(self, epochs: Epochs, committed: Mapping[Source, Effects]) -> None:
         """Open and close peers, then handle what a batch has left for the event loop."""
@@ -73,8 +80,23 @@ class RemotePeers:
                 )
 
     def _send(self, node: str, epoch: tuple[str, int], sequence: int, event: Event) -> None:
-        if self._epochs.get(node) == epoch:
-            value, headers = wrap(event, epoch[0], sequence, epoch[1])
-            self._context.appender.enqueue(
-                self._context.topics.events(node), value, b"", headers, partial(report, None), 0
-            )
+        self._unsent[node].append((epoch, sequence, event))
+        self._write(node)
+
+    def _write(self, node: str) -> None:
+        unsent, topic = self._unsent[node], self._context.topics.events(node)
+        while unsent and self._in_flight[node] < _IN_FLIGHT_BYTES:
+            epoch, sequence, event = unsent.popleft()
+            if self._epochs.get(node) == epoch:
+                value, headers = wrap(event, epoch[0], sequence, epoch[1])
+                self._in_flight[node] += len(value)
+                self._context.appender.enqueue(
+                    topic, value, b"", headers, partial(self._written, node, len(value)), 0
+                )
+        if not self._in_flight[node]:
+            del self._unsent[node], self._in_flight[node]
+
+    def _written(self, node: str, size: int, error: KafkaError | None, record: Message) -> None:
+        report(None, error, record)
+        self._in_flight[node] -= size
+        self._write(node)

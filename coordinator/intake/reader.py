@@ -17,7 +17,7 @@ from kafkaio.connection_watch import ConnectionWatch
 log = logging.getLogger(__name__)
 
 _BATCH = 4_000  # entries; a transaction costs about the same whatever it contains
-_SETTINGS = READER_SETTINGS | {"enable.partition.eof": False, "queued.max.messages.kbytes": 16_384}
+_SETTINGS = READER_SETTINGS | {"enable.partition.eof": False}
 
 
 class SourceReader:

@@ -7,6 +7,8 @@ from collections.abc import Container, Iterator, Sequence
 from itertools import chain, islice, takewhile
 
 from contracts.link.retained import ReadRetained, RetainedFilter, Snapshot
+from contracts.publish_record import NO_PROPERTIES, property_headers
+from contracts.record_sizes import record_bytes
 from contracts.retained_view import Retained, RetainedView
 
 _AT_ONCE = 100  # messages per filter that are looked up when the read opens
@@ -81,3 +83,9 @@ def _look_ahead(walk: Iterator[Retained | None]) -> Iterator[Retained | None]:
 
 def _includes(ends: Sequence[int], partition: int, offset: int) -> bool:
     return partition < len(ends) and offset < ends[partition]
+
+
+def copy_bytes(record: Retained) -> int:
+    """About the size of a message's copy in a Kafka record."""
+    headers = () if record.properties is NO_PROPERTIES else property_headers(record.properties)
+    return record_bytes(record.topic.encode(), record.payload, headers)

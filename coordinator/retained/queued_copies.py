@@ -11,11 +11,12 @@ from functools import partial
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.retained import ReadRetained, RetainedFilter
-from contracts.persisted_record import encode_key
+from contracts.persisted_record import MESSAGE_BYTES, encode_key
+from contracts.read_ahead import RESERVED_BYTES
 from contracts.retained_record import COPIES, RetainedRecord, encode_copy_headers
 from contracts.retained_view import Retained
 from contracts.wall_clock import epoch_ms
-from coordinator.retained.cursor import RetainedCursor
+from coordinator.retained.cursor import RetainedCursor, copy_bytes
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.appender import Appender
 from kafkaio.records import position_of
@@ -23,7 +24,8 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_MAX_IN_FLIGHT = 1_000  # per client, because session events share the producer
+# Bytes in flight, for one client and for all. Session events share the producer, and wait behind them (I24).
+_CLIENT_BYTES, _TOTAL_BYTES = 1 << 20, 8 << 20
 _BATCH = 100  # copies per event loop iteration
 
 
@@ -46,6 +48,7 @@ class _Queue:
 
     jobs: deque[_Job]
     in_flight: int = 0
+    """In bytes."""
     is_running: bool = False
     is_throttled: bool = False
 
@@ -57,6 +60,9 @@ class QueuedCopies:
         self._topics, self._appender, self._counters = topics, appender, counters
         self._loop = asyncio.get_running_loop()
         self._queues: dict[str, _Queue] = {}
+        self._in_flight = 0
+        self._waiting: deque[_Queue] = deque()
+        """Those whose next copy waits for the other clients'."""
 
     def add(self, query: ReadRetained, cursor: RetainedCursor, done: Callable[[int], None]) -> None:
         """Append a cursor's copies. Once Kafka has answered for all, call back with the offset after the last."""
@@ -71,13 +77,17 @@ class QueuedCopies:
             if not queue.jobs:
                 queue.is_running = False
                 return
-            if queue.in_flight >= _MAX_IN_FLIGHT:
+            if queue.in_flight >= _CLIENT_BYTES:
                 queue.is_throttled = True
                 return
             job = queue.jobs[0]
             if (found := job.cursor.peek()) is not None:
+                size = MESSAGE_BYTES + copy_bytes(found[1]) + len(found[0].filter) + len(job.query.client_id)
+                if self._in_flight >= _TOTAL_BYTES and queue.in_flight + size > RESERVED_BYTES:
+                    self._waiting.append(queue)
+                    return
                 try:
-                    self._append(queue, job, *found)
+                    self._append(queue, job, size, *found)
                 except BufferError:
                     self._appender.when_room(partial(self._run, queue))
                     return
@@ -88,7 +98,9 @@ class QueuedCopies:
                 break
         self._loop.call_soon(self._run, queue)
 
-    def _append(self, queue: _Queue, job: _Job, wanted: RetainedFilter, retained: Retained) -> None:
+    def _append(
+        self, queue: _Queue, job: _Job, size: int, wanted: RetainedFilter, retained: Retained
+    ) -> None:
         if retained.expires_at_ms is not None and retained.expires_at_ms <= epoch_ms():
             return
         message = retained.record
@@ -102,22 +114,30 @@ class QueuedCopies:
         else:
             topic, key = self._topics.persisted, encode_key(client_id)
         try:
-            self._appender.append(topic, retained.payload, key, headers, partial(self._written, queue, job))
+            self._appender.append(
+                topic, retained.payload, key, headers, partial(self._written, queue, job, size)
+            )
         except KafkaException as error:
             _log_rejection(client_id, error)
             return
         self._counters.retained_copies += 1
-        queue.in_flight += 1
+        queue.in_flight += size
+        self._in_flight += size
         job.pending += 1
 
-    def _written(self, queue: _Queue, job: _Job, error: KafkaError | None, message: Message) -> None:
+    def _written(
+        self, queue: _Queue, job: _Job, size: int, error: KafkaError | None, message: Message
+    ) -> None:
         if error is not None:
             _log_rejection(job.query.client_id, error)
         else:
             job.end = max(job.end, position_of(message)[1] + 1)
-        queue.in_flight -= 1
+        queue.in_flight -= size
+        self._in_flight -= size
         self._count_down(queue, job)
-        if queue.is_throttled and queue.in_flight <= _MAX_IN_FLIGHT // 2:
+        while self._waiting and self._in_flight < _TOTAL_BYTES:
+            self._run(self._waiting.popleft())
+        if queue.is_throttled and queue.in_flight <= _CLIENT_BYTES // 2:
             queue.is_throttled = False
             self._run(queue)
 

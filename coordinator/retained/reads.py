@@ -17,10 +17,9 @@ from contracts.link.retained import (
     Snapshot,
     filter_weight,
 )
-from contracts.publish_record import NO_PROPERTIES, property_headers
-from contracts.record_sizes import record_bytes
-from contracts.retained_view import Retained, RetainedView
-from coordinator.retained.cursor import RetainedCursor
+from contracts.publish_record import NO_PROPERTIES
+from contracts.retained_view import RetainedView
+from coordinator.retained.cursor import RetainedCursor, copy_bytes
 from coordinator.retained.queued_copies import QueuedCopies
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.services import Answer, Peer
@@ -183,7 +182,7 @@ def _fill(
 ) -> None:
     while (found := cursor.peek()) is not None:
         wanted, retained = found
-        room -= _size(retained)
+        room -= copy_bytes(retained)
         if room < 0 and (copies or may_be_empty):
             break
         qos = min(retained.qos, wanted.qos)
@@ -197,8 +196,3 @@ def _fill(
         asyncio.get_running_loop().call_soon(_fill, cursor, copies, room, done, may_be_empty)
     else:
         done(copies)
-
-
-def _size(record: Retained) -> int:
-    headers = () if record.properties is NO_PROPERTIES else property_headers(record.properties)
-    return record_bytes(record.topic.encode(), record.payload, headers)

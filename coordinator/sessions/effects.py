@@ -84,7 +84,9 @@ class Return:
     """Those that cannot return, because they may have been sent at QoS 2. A DEVICE's are completed too."""
     dropped_without_topic: int = 0
     discarded: int = 0
-    """For the counters: those whose group has no Kafka topic, and an ended APPLICATION's other messages."""
+    """For the counters: those whose group has no Kafka topic, and an ended session's other messages."""
+    has_more: bool = False
+    """Whether stored messages of an ended DEVICE return later. The sink must then not count its queue as lost."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,12 +7,15 @@ of the owners' group is also a gateway's sign of life (membership.py), so it joi
 from __future__ import annotations
 
 import logging
+import math
 import time
 from collections.abc import Collection
+from dataclasses import replace
 
 from typing_extensions import override
 
 from contracts.consumer_groups import sessions_group
+from contracts.quotas import WILL_BYTES, QuotaUsage
 from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
@@ -73,7 +76,10 @@ class Owner(GroupRole[OwnedPartition]):
         self._removal_gate = RemovalGate(kafka, topics)
         self._has_presence = config.presence
         self._liveness, self._transactions, self._fences = liveness, transactions, fences
-        self._quotas = Quotas(config.sessions_limit, config.applications_limit)
+        self._partitions = counts[requests]
+        self._wills = QuotaUsage(WILL_BYTES, 0, config.wills_max_bytes)
+        will_bytes = math.ceil(config.wills_max_bytes / self._partitions)
+        self._quotas = Quotas(config.sessions_limit, config.applications_limit, will_bytes)
         limits = Census(config.sessions_limit, config.applications_limit)
         self.counts = SessionCounts(kafka, group, requests, counts[requests], limits)
         self.sessions = 0
@@ -91,6 +97,10 @@ class Owner(GroupRole[OwnedPartition]):
             retriable=(StoreUnavailableError,),
         )
         self.worker = GroupWorker(spec, self)
+
+    def quota_usage(self) -> list[QuotaUsage]:
+        """As of its last batch; for wills, as if all partitions were like its fullest. Any thread may call it."""
+        return [*self.counts.usage(), self._wills]
 
     def stop(self) -> None:
         """Leave the group. Blocks."""
@@ -150,6 +160,8 @@ class Owner(GroupRole[OwnedPartition]):
         self._watch(partitions)
         self._returns.start([owned.ownership.returns for owned in partitions])
         self.sessions = sum(owned.ownership.census.sessions for owned in partitions)
+        fullest = max((owned.ownership.will_bytes for owned in partitions), default=0)
+        self._wills = replace(self._wills, used=fullest * self._partitions)
         if (events := sum(map(len, batch.records.values()))) >= _BUSY:
             longest = _GATHER_MANY if events >= _MANY else _GATHER
             # Events have also accumulated while presence waited for its barrier.

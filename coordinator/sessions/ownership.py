@@ -109,7 +109,7 @@ from coordinator.sessions.subscriptions import SessionSubscriptions
 from coordinator.sessions.wills import StoredWills
 
 QUOTA_EXCEEDED = 0x97
-"""The reason code when a session limit is reached."""
+"""The reason code when the quota of sessions or of wills is reached."""
 
 REMOVAL_DELAY_MS = 600_000
 """How long an APPLICATION's Kafka topic outlives the session by default."""
@@ -167,6 +167,11 @@ class Ownership:
     def census(self) -> Census:
         """How many sessions there are."""
         return Census(len(self._sessions), self._applications)
+
+    @property
+    def will_bytes(self) -> int:
+        """What its wills count towards their quota."""
+        return self._wills.size
 
     # what was stored
 
@@ -234,7 +239,10 @@ class Ownership:
         if (
             self._quotas is not None
             and isinstance(event, ConnectRequested)
-            and self._quotas.rejects(self._sessions.get(client_id), event, self.census + others)
+            and (
+                self._quotas.rejects(self._sessions.get(client_id), event, self.census + others)
+                or self._quotas.rejects_will(self._wills.size, self._wills.growth(client_id, event.will))
+            )
         ):
             return [rejection(client_id, event, QUOTA_EXCEEDED)]
         return list(_APPLIERS[type(event)](self, client_id, event, now_ms))

@@ -1,22 +1,28 @@
-"""Cluster-wide limits on the number of sessions. Pure.
+"""Cluster-wide limits on the number of sessions and the bytes of wills. Pure.
 
 Other owners' counts are those of their last transaction, so concurrent grants can exceed a limit.
 """
 
 from __future__ import annotations
 
+from contracts.quotas import fits
 from contracts.session_census import Census
 from contracts.session_event import APPLICATION, ConnectRequested
 from contracts.session_record import SessionRecord
 
 
 class Quotas:
-    """Rejects new sessions only; an existing one can always be resumed."""
+    """An existing session can always be resumed, though perhaps not with a large will."""
 
-    def __init__(self, sessions: int, applications: int) -> None:
-        """Takes the limits; 0 for none."""
+    def __init__(self, sessions: int, applications: int, will_bytes: int = 0) -> None:
+        """Takes the limits; 0 for none. That of wills is one partition's share."""
+        self._will_bytes = will_bytes
         self._sessions = sessions
         self._applications = applications
+
+    def rejects_will(self, stored: int, growth: int) -> bool:
+        """Whether a CONNECT's will exceeds the limit, given the bytes of the partition's wills and what it adds."""
+        return growth > 0 and not fits(stored + growth, self._will_bytes)
 
     def rejects(self, session: SessionRecord | None, event: ConnectRequested, present: Census) -> bool:
         """Whether a CONNECT exceeds a limit, given the client's session and the cluster's count."""

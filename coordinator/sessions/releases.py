@@ -11,9 +11,12 @@ from contracts import publish_record
 from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from contracts.session_event import DEVICE
 from contracts.shared_record import is_group
-from coordinator.forwarding.backlogs import Backlogs
+from coordinator.forwarding.backlogs import Backlogs, Queue
 from coordinator.sessions.effects import Clear, Effect, Recover, Release, Return
 from sluicemq.formats.errors import RecordError
+
+MOST_RETURNED_BYTES = 4 << 20
+"""A transaction takes no further queue's first page once it has this much, because CONNECTs wait for it."""
 
 
 class Releases:
@@ -26,7 +29,7 @@ class Releases:
     def returns(self, effects: Sequence[Effect], trimmed: Callable[[Release, range], None]) -> list[Return]:
         """All that one transaction returns, each message once. The sessions' tombstones must be durable.
 
-        `trimmed` is told of a queue's messages that only the log has. There may be too many for one transaction.
+        `trimmed` is told where the log has the rest: what the store has trimmed, and what does not fit (I24).
 
         Raises:
             KafkaException, StoreUnavailableError, StaleStateError: A queue cannot be read.
@@ -46,21 +49,41 @@ class Releases:
             return new
 
         cleared = {one.client_id for one in effects if isinstance(one, Clear | Release)}
+        room, released = MOST_RETURNED_BYTES, set()
         for effect in effects:
-            if isinstance(effect, Release):
+            if isinstance(effect, Release) and effect.client_id not in released:
+                released.add(effect.client_id)
                 queue = backlogs.read(effect.client_id)
-                queued = unseen(queue.messages)
-                returned = {one.offset: one for one in returned_of(effect, queued)}
-                sent = [one for one in queued if one.offset not in returned]
-                returns.append(Return(effect.client_id, DEVICE, list(returned.values()), sent))
-                if queue.trimmed:
-                    trimmed(effect, queue.trimmed)
+                shared = unseen(queue.messages)
+                first = shared if room > 0 else []
+                room -= sum(one.memory_bytes for one in first)
+                later = [*(one.offset for one in shared[len(first) :]), *queue.unread_shared]
+                seen.update((effect.client_id, offset) for offset in queue.unread_shared)
+                returns.append(_released(effect, queue, first, has_more=bool(later)))
+                if ends := [*later, *queue.trimmed[:1], *queue.trimmed[-1:]]:
+                    trimmed(effect, range(min(ends), max(ends) + 1))
             elif isinstance(effect, Recover) and effect.offsets:
                 records = backlogs.since(effect.client_id, min(effect.offsets))
                 has_queue = effect.has_queue and effect.client_id not in cleared
                 late = stranded(set(effect.offsets), records, has_queue=has_queue)
                 returns.append(Return(effect.client_id, DEVICE, unseen(late)))
         return returns
+
+
+def _released(release: Release, queue: Queue, shared: Sequence[Message], *, has_more: bool) -> Return:
+    returned = {one.offset: one for one in returned_of(release, shared)}
+    sent = [one for one in shared if one.offset not in returned]
+    others = (
+        sum(not is_group(one.filter) for one in queue.messages) + len(queue.unread) - len(queue.unread_shared)
+    )
+    return Return(
+        release.client_id,
+        DEVICE,
+        list(returned.values()),
+        sent,
+        discarded=others if has_more else 0,
+        has_more=has_more,
+    )
 
 
 def returned_of(release: Release, queued: Iterable[Message]) -> Iterator[Message]:

@@ -95,6 +95,7 @@ class Transactions:
         sent = [response for response in responses if response[0].name not in unavailable]
         # After the tombstones, so that no dispatcher chooses these members any more (shares/commits.py).
         returns = self._releases.returns(effects, partial(_return_later, decided))
+        returning = {one.client_id for one in returns if one.has_more}
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
         began_at = time.monotonic()
@@ -107,7 +108,9 @@ class Transactions:
                 self._return(transaction, returned)
             for owned, some in decided:
                 for effect in some:
-                    if type(effect) is not PublishPresence:
+                    if isinstance(effect, Clear | Release):
+                        self._clear(transaction, effect, is_returning=effect.client_id in returning)
+                    elif type(effect) is not PublishPresence:
                         self._store(transaction, owned.number, effect)
             for topic, key, value in sent:
                 transaction.produce(topic.name, value, key, partition=0)
@@ -159,10 +162,12 @@ class Transactions:
                 topics.persisted, value, persisted_record.encode_key(returned.client_id), event
             )
 
-    def _clear(self, transaction: Transaction, effect: Clear | Release) -> None:
+    def _clear(self, transaction: Transaction, effect: Clear | Release, *, is_returning: bool) -> None:
         """Outside the transaction, a stalled owner's event could discard the queue of a later session (I6)."""
         is_leftovers = isinstance(effect, Clear) and effect.is_leftovers
-        value, headers = persisted_record.encode_event(EventKind.CLEARED, is_counted=not is_leftovers)
+        value, headers = persisted_record.encode_event(
+            EventKind.CLEARED, is_counted=not (is_leftovers or is_returning)
+        )
         transaction.produce(
             self._topics.persisted, value, persisted_record.encode_key(effect.client_id), headers
         )
@@ -172,8 +177,6 @@ class Transactions:
             value = None if effect.record is None else session_record.encode(effect.record)
             headers = session_record.headers_of(effect.record)
             transaction.produce(self._topics.sessions, value, effect.key, headers, partition)
-        elif isinstance(effect, Clear | Release):
-            self._clear(transaction, effect)
         elif isinstance(effect, StoreRemoval):
             value = None if effect.due_at_ms is None else removal_record.encode(effect.due_at_ms)
             key = effect.client_id.encode()

@@ -15,6 +15,16 @@ from contracts.session_event import WillBegun
 from contracts.session_record import StoredWill, will_key
 from contracts.will_record import Will
 from coordinator.sessions.effects import PublishWill, Store
+from sluicemq.formats.headers import USER_PROPERTY
+
+_FREE_BYTES = 1 << 10  # an ordinary will is bounded by the quota of sessions, and is never rejected
+_USER_PROPERTY_BYTES = 160  # of Python objects
+
+
+def quota_bytes(will: Will) -> int:
+    """What a will counts towards `SLUICEMQ_WILLS_MAX_BYTES`."""
+    user_properties = sum(name.startswith(USER_PROPERTY) for name, _ in will.headers)
+    return max(will.size + _USER_PROPERTY_BYTES * user_properties - _FREE_BYTES, 0)
 
 
 class StoredWills:
@@ -24,6 +34,8 @@ class StoredWills:
         self._wills: dict[str, dict[str, StoredWill]] = {}
         self._due: list[tuple[int, str, str]] = []
         """A heap; outdated entries are skipped."""
+        self.size = 0
+        """The `quota_bytes` of all."""
 
     def __len__(self) -> int:
         return sum(map(len, self._wills.values()))
@@ -38,6 +50,14 @@ class StoredWills:
     def of(self, client_id: str, connection: str) -> StoredWill | None:
         """A connection's will."""
         return self._wills.get(client_id, {}).get(connection)
+
+    def growth(self, client_id: str, will: Will | None) -> int:
+        """By how much `size` will have grown once a new connection's will has replaced the client's present one."""
+        if will is None or not (size := quota_bytes(will)):
+            return 0
+        return size - max(
+            (quota_bytes(one.will) for one in self._wills.get(client_id, {}).values()), default=0
+        )
 
     # steps
 
@@ -97,6 +117,8 @@ class StoredWills:
         return Store(will_key(client_id, stored.connection), stored)
 
     def _put(self, client_id: str, stored: StoredWill) -> None:
+        before = self.of(client_id, stored.connection)
+        self.size += quota_bytes(stored.will) - (quota_bytes(before.will) if before else 0)
         self._wills.setdefault(client_id, {})[stored.connection] = stored
         if stored.due_at_ms is not None:
             entry = stored.due_at_ms, client_id, stored.connection
@@ -110,6 +132,8 @@ class StoredWills:
     def _remove(self, client_id: str, connection: str) -> StoredWill | None:
         wills = self._wills.get(client_id, {})
         stored = wills.pop(connection, None)
+        if stored is not None:
+            self.size -= quota_bytes(stored.will)
         if not wills:
             self._wills.pop(client_id, None)
         return stored

@@ -12,9 +12,10 @@ The group's strategy chooses among online members. The first persistent member t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
+from contracts.persisted_record import Message
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from contracts.share_strategies import UNKNOWN, Origin, Strategies, Strategy
@@ -125,17 +126,18 @@ def is_abandoned(members: Sequence[Member]) -> bool:
     return not any(member.is_online or _can_queue(member) for member in members)
 
 
-def portions_of(parked: Iterable[tuple[int, SharedMessage]]) -> list[list[tuple[int, SharedMessage]]]:
-    """Parked messages in portions, each for one transaction; at least one, which may be empty."""
-    portions: list[list[tuple[int, SharedMessage]]] = [[]]
-    size = 0
-    for offset, message in parked:
-        size += len(message.value)
-        if portions[-1] and (len(portions[-1]) == PORTION or size > PORTION_BYTES):
-            portions.append([])
-            size = len(message.value)
-        portions[-1].append((offset, message))
-    return portions
+def portions_of(parked: Iterable[Message]) -> Iterator[tuple[list[tuple[int, SharedMessage]], bool]]:
+    """Parked messages in portions, each for one transaction and with whether it is the last. That one may be empty."""
+    portion: list[tuple[int, SharedMessage]] = []
+    room = PORTION_BYTES
+    for message in parked:
+        size = message.memory_bytes
+        if portion and (len(portion) == PORTION or size > room):
+            yield portion, False
+            portion, room = [], PORTION_BYTES
+        portion.append((message.offset, SharedMessage(message.client_id, 2, message.value, message.headers)))
+        room -= size
+    yield portion, True
 
 
 @dataclass

@@ -8,7 +8,9 @@ acknowledgement, so they keep one order.
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import chain
 
 from typing_extensions import override
 
@@ -21,7 +23,6 @@ from coordinator.shares.dispatch import (
     Deliver,
     Park,
     Report,
-    SharedMessage,
     Write,
     is_abandoned,
     portions_of,
@@ -29,6 +30,7 @@ from coordinator.shares.dispatch import (
 )
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Decided, Records
+from coordinator.subscriptions.groups import Member
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
@@ -37,6 +39,7 @@ from stores.errors import StoreUnavailableError
 
 _IDLE = 0.5  # seconds that a poll may wait; stopping and the last commit depend on it
 _SOON = 0.05  # the same while messages are parked, whose members may reconnect
+_GIVING = 1.0  # seconds for which parked messages hold up the other groups
 _LAST_BATCH = 2.0  # seconds that a stop waits before it cancels the batch, whose messages are then repeated
 
 _Batch = GroupBatch[DispatchedPartition]
@@ -208,32 +211,41 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         backlogs = self._backlogs
         if backlogs is None:
             return
-        for name in sorted(partition.due & partition.dispatch.parked):
+        due, partition.due = sorted(partition.due & partition.dispatch.parked), set()
+        until = time.monotonic() + _GIVING
+        for name in due:
             members = self._view.groups.members(name)
             if is_abandoned(members):
-                count = len(backlogs.read(name).messages)
+                queue = backlogs.read(name)
                 self._commit_given(partition, partition.dispatch.give(name, [], None, True), batch)
-                self._context.counters.drop_shared(no_member=count)
-            elif receiver(members) is not None:
+                self._context.counters.drop_shared(no_member=len(queue.messages) + len(queue.unread))
+            elif (to := receiver(members)) is not None and not _postpone(partition, name, to, until):
                 self._give(partition, name, backlogs, batch)
-        partition.due.clear()
 
     def _give(self, partition: DispatchedPartition, name: str, backlogs: Backlogs, batch: _Batch) -> None:
-        dispatch = partition.dispatch
-        parked = backlogs.read(name).messages
-        portions = portions_of((one.offset, SharedMessage(name, 2, one.value, one.headers)) for one in parked)
-        for number, portion in enumerate(portions, 1):
+        dispatch, queue = partition.dispatch, backlogs.read(name)
+        until = time.monotonic() + _GIVING
+        for portion, is_last in portions_of(chain(queue.messages, backlogs.messages(name, queue.unread))):
             while True:
                 to = receiver(self._view.groups.members(name), self._reachable([name]))
                 if to is None:
                     return  # offline again; the rest stays parked
                 try:
-                    writes = dispatch.give(name, portion, to, number == len(portions))
-                    self._commit_given(partition, writes, batch)
+                    self._commit_given(partition, dispatch.give(name, portion, to, is_last), batch)
                     break
                 except MembersChangedError:
                     dispatch.undo()
+            if not is_last and _postpone(partition, name, to, until):
+                return
 
     def _commit_given(self, partition: DispatchedPartition, writes: list[Write], batch: _Batch) -> None:
         self._context.counters.drop_shared(unreachable=self._commits.commit(batch, [(partition, writes)]))
         partition.dispatch.given()
+
+
+def _postpone(partition: DispatchedPartition, group: str, to: Member, until: float) -> bool:
+    """Leave parked messages for the next batch if the time is over, and newer ones would be parked behind them."""
+    is_postponed = to.is_persistent and to.qos > 0 and time.monotonic() > until
+    if is_postponed:
+        partition.due.add(group)
+    return is_postponed

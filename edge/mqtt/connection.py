@@ -16,7 +16,7 @@ from edge.mqtt.events import (
     ReleaseReceived,
 )
 from edge.mqtt.inflight import Delivery, Gate, Inbound, Session
-from edge.mqtt.message import V5_FLAG, OutgoingMessage
+from edge.mqtt.message import SHARED_BYTES, V5_FLAG, OutgoingMessage, Parts, SharedTail
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
@@ -25,8 +25,6 @@ from edge.mqtt.states import State
 from edge.mqtt.topic_aliases import SentAliases
 from edge.mqtt.wire import Wire, explained
 
-_SHARED_TAIL_BYTES = 4096
-"""Payloads of at least this size are written as a separate chunk that all receivers share, instead of being copied."""
 _PUBACK_HEAD = b"\x40\x02"
 _PUBREC_HEAD = b"\x50\x02"
 
@@ -151,7 +149,7 @@ class Connection(Wire):
             remaining = outgoing.remaining(self._now)
             if remaining == 0:
                 return DeliveryOutcome.DROPPED_EXPIRED  # [MQTT-3.3.2-5]
-        if qos == 0:
+        if qos == 0 and outgoing.size < SHARED_BYTES:
             frame = outgoing.frames.get(flags) if remaining is None and not subscription_ids else None
             if frame is None:
                 frame = outgoing.frame(flags, subscription_ids, remaining)
@@ -161,12 +159,11 @@ class Connection(Wire):
                 frame = self._aliased_frame(outgoing, flags, subscription_ids, remaining, frame)
             self._output.append(frame)
             return _SENT
-        head, tail = outgoing.parts(flags, subscription_ids, remaining)
-        if len(head) + len(tail) + 2 > self._peer_maximum:
+        head, tail = outgoing.shared_parts(flags, subscription_ids, remaining)
+        if len(head) + len(tail) + (2 if qos else 0) > self._peer_maximum:
             return DeliveryOutcome.DROPPED_TOO_LARGE  # [MQTT-3.1.2-24]
         delivery = Delivery(outgoing, qos, retain, subscription_ids)
-        packet_id = self._outbound.begin(delivery)
-        if packet_id:
+        if not qos or self._outbound.begin(delivery):
             self._write_delivery(delivery, head, tail)
             return _SENT
         if self._outbound.enqueue(delivery):
@@ -247,11 +244,13 @@ class Connection(Wire):
             delivery.is_released = True
             self._send(PubRel(packet_id))
 
-    def _write_delivery(self, delivery: Delivery, head: bytes, tail: bytes, *, dup: bool = False) -> None:
+    def _write_delivery(
+        self, delivery: Delivery, head: bytes, tail: bytes | SharedTail, *, dup: bool = False
+    ) -> None:
         """Write an encoded delivery with its packet identifier, re-encoding it if a topic alias applies."""
         if self._sent_aliases is not None:
             message, flags = delivery.message, self._frame_flags | delivery.qos << 1 | delivery.retain
-            aliased = self._sent_aliases.parts(
+            aliased = self._sent_aliases.shared_parts(
                 message,
                 flags,
                 delivery.subscription_ids,
@@ -262,11 +261,11 @@ class Connection(Wire):
                 head, tail = aliased
         if dup:
             head = bytes((head[0] | 8,)) + head[1:]
-        packet_id = delivery.packet_id
-        if len(tail) < _SHARED_TAIL_BYTES:
-            self._output.append(b"".join((head, packet_id.to_bytes(2, "big"), tail)))
+        packet_id = delivery.packet_id.to_bytes(2, "big") if delivery.qos else b""
+        if isinstance(tail, SharedTail):
+            self._output += filter(None, (head, packet_id + tail.own, *tail.chunks))
         else:
-            self._output += (head + packet_id.to_bytes(2, "big"), tail)
+            self._output.append(b"".join((head, packet_id, tail)))
 
     def _aliased_frame(
         self,
@@ -313,10 +312,10 @@ class Connection(Wire):
         self._outbound.begin(delivery)
         self._write_delivery(delivery, head, tail)
 
-    def _parts_of(self, delivery: Delivery) -> tuple[bytes, bytes]:
+    def _parts_of(self, delivery: Delivery) -> Parts:
         flags = self._frame_flags | delivery.qos << 1 | delivery.retain
         ids = delivery.subscription_ids if flags & V5_FLAG else ()
-        return delivery.message.parts(flags, ids, delivery.message.remaining(self._now))
+        return delivery.message.shared_parts(flags, ids, delivery.message.remaining(self._now))
 
     # Acknowledgements of them -----------------------------------------------------------------------------------------
 

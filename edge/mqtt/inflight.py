@@ -124,7 +124,7 @@ class OutboundFlows:
 
     Args:
         maximum_queued: How many messages may wait.
-        maximum_queued_bytes: How many bytes of topics and payloads may wait.
+        maximum_queued_bytes: How many bytes of topics, payloads and properties may wait.
     """
 
     __slots__ = (
@@ -177,7 +177,7 @@ class OutboundFlows:
 
     @property
     def queued_bytes(self) -> int:
-        """The bytes of queued topics and payloads."""
+        """The bytes of queued topics, payloads and properties."""
         return self._queued_bytes
 
     def unfinished(self) -> Iterator[Delivery]:
@@ -324,7 +324,7 @@ class Session:
 
     Args:
         maximum_queued: How many messages may wait behind the outbound window.
-        maximum_queued_bytes: How many bytes of topics and payloads may wait there.
+        maximum_queued_bytes: How many bytes of topics, payloads and properties may wait there.
     """
 
     __slots__ = ("inbound", "outbound")

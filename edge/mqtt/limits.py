@@ -24,7 +24,7 @@ class ServerLimits:
     maximum_queued: int = 1_000
     """Messages queued for the in-flight window."""
     maximum_queued_bytes: int = 1_048_576
-    """Bytes of topics and payloads in that queue."""
+    """Bytes of topics, payloads and properties in that queue."""
     maximum_held_bytes: int = 393_216
     """Bytes that may wait for the CONNACK, or for earlier packets, before reading pauses. Also the largest packet
     before authentication: the five fields of a CONNECT and its properties, at 64 KiB each."""
@@ -49,7 +49,7 @@ class ClientLimits:
     maximum_queued: int = 1_000_000
     """Messages queued for the in-flight window."""
     maximum_queued_bytes: int = 268_435_456
-    """Bytes of topics and payloads in that queue."""
+    """Bytes of topics, payloads and properties in that queue."""
     checks_receive_maximum: bool = True
     """Whether a server that exceeds it is disconnected."""
     confirms_at_once: bool = False

@@ -1,14 +1,14 @@
 """An outbound message that all receivers share, encoded once per variant.
 
 A QoS 0 fan-out to 500 subscribers is 500 appends of one ``bytes`` object. Only packets with a topic alias are encoded
-per receiver.
+per receiver. A large message's payload and properties are never copied, whatever differs between its receivers.
 """
 
 import math
 from functools import lru_cache
 
 from edge.mqtt.primitives import encode_topic, encode_variable
-from edge.mqtt.properties import NO_PROPERTIES, Properties, encode_property_fields
+from edge.mqtt.properties import NO_PROPERTIES, Properties, content_bytes, encode_property_fields
 from edge.mqtt.protocol import PacketType
 
 FrameKey = tuple[int, tuple[int, ...], int | None]
@@ -17,9 +17,33 @@ FrameKey = tuple[int, tuple[int, ...], int | None]
 V5_FLAG = 8
 """The bit of the flags that asks for the MQTT 5.0 form; both versions of MQTT 3 share the other."""
 
+SHARED_BYTES = 4096
+"""From this size on, a packet is written in up to four chunks, of which its receivers share the large ones."""
+
 _FIRST_BYTES = [bytes((PacketType.PUBLISH << 4 | flags,)) for flags in range(8)]
 _CACHED_TOPICS, _LONGEST_CACHED = 4_096, 128  # topics and their characters: a few MB at most
 _cached_topic = lru_cache(_CACHED_TOPICS)(encode_topic)
+
+
+class SharedTail:
+    """What follows a large packet's identifier: the receiver's own properties, then chunks that all receivers share."""
+
+    __slots__ = ("_length", "chunks", "own")
+
+    def __init__(self, own: bytes, *chunks: bytes) -> None:
+        self.own = own
+        self.chunks = tuple(filter(None, chunks))
+        self._length = len(own) + sum(map(len, chunks))
+
+    def __len__(self) -> int:
+        return self._length
+
+    def __bytes__(self) -> bytes:
+        return b"".join((self.own, *self.chunks))
+
+
+Parts = tuple[bytes, bytes | SharedTail]
+"""A packet before and after its identifier."""
 
 
 class OutgoingMessage:
@@ -35,7 +59,18 @@ class OutgoingMessage:
         tag: An opaque value that is returned with ``DeliveryCompleted``.
     """
 
-    __slots__ = ("_parts", "expires_at", "frames", "payload", "properties", "size", "tag", "topic")
+    __slots__ = (
+        "__weakref__",
+        "_fields",
+        "_parts",
+        "expires_at",
+        "frames",
+        "payload",
+        "properties",
+        "size",
+        "tag",
+        "topic",
+    )
 
     def __init__(
         self,
@@ -51,8 +86,17 @@ class OutgoingMessage:
         self.expires_at = expires_at
         self.tag = tag
         self.size = len(topic) + len(payload)
+        if properties is not NO_PROPERTIES:
+            self.size += content_bytes(properties)
+        self._fields: bytes | None = None
         self.frames: dict[int | FrameKey, bytes] = {}
-        self._parts: dict[int | FrameKey, tuple[bytes, bytes]] = {}
+        self._parts: dict[int | FrameKey, Parts] = {}
+
+    def drop_content(self) -> None:
+        """Free all but the tag, once it is written and will not be resent from this object."""
+        self.topic, self.payload, self.size = "", b"", 0
+        self.properties, self._fields = NO_PROPERTIES, None
+        self._parts.clear()
 
     def remaining(self, now: float) -> int | None:
         """Seconds left to live, rounded up; 0 when it has expired, None when it never does."""
@@ -73,17 +117,23 @@ class OutgoingMessage:
         key = (flags, subscription_ids, remaining) if subscription_ids or remaining is not None else flags
         frame = self.frames.get(key)
         if frame is None:
-            frame = self.frames[key] = b"".join(self._encode(flags, subscription_ids, remaining))
+            head, tail = self.encode(flags, subscription_ids, remaining)
+            frame = self.frames[key] = head + bytes(tail)
         return frame
 
     def parts(
         self, flags: int, subscription_ids: tuple[int, ...] = (), remaining: int | None = None
     ) -> tuple[bytes, bytes]:
         """The QoS 1 or 2 packet, as the bytes before and after its packet identifier."""
+        head, tail = self.shared_parts(flags, subscription_ids, remaining)
+        return head, bytes(tail)
+
+    def shared_parts(self, flags: int, subscription_ids: tuple[int, ...], remaining: int | None) -> Parts:
+        """Like ``parts``, without copying a large message."""
         key = (flags, subscription_ids, remaining) if subscription_ids or remaining is not None else flags
         parts = self._parts.get(key)
         if parts is None:
-            parts = self._parts[key] = self._encode(flags, subscription_ids, remaining)
+            parts = self._parts[key] = self.encode(flags, subscription_ids, remaining)
         return parts
 
     def aliased_parts(
@@ -96,24 +146,46 @@ class OutgoingMessage:
         with_topic: bool,
     ) -> tuple[bytes, bytes]:
         """Like ``parts``, with a topic alias and optionally the topic. The result is not cached."""
-        return self._encode(flags, subscription_ids, remaining, alias, with_topic)
+        head, tail = self.encode(flags, subscription_ids, remaining, alias, with_topic)
+        return head, bytes(tail)
 
-    def _encode(
+    def encode(
         self,
         flags: int,
         subscription_ids: tuple[int, ...],
         remaining: int | None,
         alias: int = 0,
         with_topic: bool = True,
-    ) -> tuple[bytes, bytes]:
+    ) -> Parts:
+        """Like ``shared_parts``, optionally with a topic alias. The result is not cached."""
         topic = (_cached_topic if len(self.topic) <= _LONGEST_CACHED else encode_topic)(self.topic)
         if not with_topic:
             topic = b"\0\0"
-        tail = self.payload
-        if flags & V5_FLAG:
-            tail = self._encode_properties(subscription_ids, remaining, alias) + tail
+        tail: bytes | SharedTail = self.payload
+        if self.size >= SHARED_BYTES:
+            tail = self._shared_tail(flags, subscription_ids, remaining, alias)
+            if len(topic) + len(tail) < SHARED_BYTES:
+                tail = bytes(tail)
+        elif flags & V5_FLAG:
+            tail = self._encode_properties(subscription_ids, remaining, alias) + self.payload
         length = len(topic) + len(tail) + (2 if flags & 6 else 0)
         return _FIRST_BYTES[flags & 7] + encode_variable(length) + topic, tail
+
+    def _shared_tail(
+        self, flags: int, subscription_ids: tuple[int, ...], remaining: int | None, alias: int
+    ) -> SharedTail:
+        if not flags & V5_FLAG:
+            return SharedTail(b"", self.payload)
+        if self._fields is None:
+            common = self.properties.changed(
+                topic_alias=None, subscription_identifiers=(), message_expiry_interval=None
+            )
+            self._fields = encode_property_fields(common, PacketType.PUBLISH)
+        own = self._for_receiver(NO_PROPERTIES, subscription_ids, remaining, alias)
+        fields = encode_property_fields(own, PacketType.PUBLISH)
+        return SharedTail(
+            encode_variable(len(fields) + len(self._fields)) + fields, self._fields, self.payload
+        )
 
     def _encode_properties(
         self, subscription_ids: tuple[int, ...], remaining: int | None, alias: int
@@ -123,11 +195,16 @@ class OutgoingMessage:
             return b"\0"
         has_own = properties.topic_alias or properties.subscription_identifiers
         if has_own or alias or subscription_ids or self.expires_at is not None:
-            expiry = properties.message_expiry_interval if self.expires_at is None else remaining
-            properties = properties.changed(
-                topic_alias=alias or None,  # never the publisher's [MQTT-3.3.2-7], never 0 [MQTT-3.3.2-8]
-                subscription_identifiers=subscription_ids,  # [MQTT-3.3.4-3]
-                message_expiry_interval=expiry,
-            )
+            properties = self._for_receiver(properties, subscription_ids, remaining, alias)
         fields = encode_property_fields(properties, PacketType.PUBLISH)
         return encode_variable(len(fields)) + fields
+
+    def _for_receiver(
+        self, properties: Properties, subscription_ids: tuple[int, ...], remaining: int | None, alias: int
+    ) -> Properties:
+        expiry = self.properties.message_expiry_interval if self.expires_at is None else remaining
+        return properties.changed(
+            topic_alias=alias or None,  # never the publisher's [MQTT-3.3.2-7], never 0 [MQTT-3.3.2-8]
+            subscription_identifiers=subscription_ids,  # [MQTT-3.3.4-3]
+            message_expiry_interval=expiry,
+        )

@@ -110,6 +110,15 @@ def _with_only(values: dict[str, Any]) -> Properties:
 
 NO_PROPERTIES = _with_only({})
 """The shared value of packets without properties."""
+_PAIR_BYTES = 160  # of a user property's objects
+
+
+def content_bytes(properties: Properties) -> int:
+    """About the memory of a message's properties."""
+    size = len(properties.content_type or "") + len(properties.response_topic or "")
+    for name, value in properties.user_properties:
+        size += len(name) + len(value) + _PAIR_BYTES
+    return size + len(properties.correlation_data or b"")
 
 
 class _Codec(NamedTuple):

@@ -5,7 +5,7 @@ one-off topics cannot churn the table. A packet with both topic and alias define
 here must be sent, in order.
 """
 
-from edge.mqtt.message import OutgoingMessage
+from edge.mqtt.message import OutgoingMessage, Parts
 
 _ALIAS_BYTES = 3
 """The size of the property. An alias saves nothing for a topic of up to this length."""
@@ -44,14 +44,26 @@ class SentAliases:
         Returns:
             The two parts; None when the message is to be sent without an alias.
         """
+        parts = self.shared_parts(message, flags, subscription_ids, remaining, maximum_packet_size)
+        return None if parts is None else (parts[0], bytes(parts[1]))
+
+    def shared_parts(
+        self,
+        message: OutgoingMessage,
+        flags: int,
+        subscription_ids: tuple[int, ...],
+        remaining: int | None,
+        maximum_packet_size: int,
+    ) -> Parts | None:
+        """Like ``parts``, without copying a large message."""
         aliases, topic = self._aliases, message.topic
         alias = aliases.get(topic)
         if alias is not None:
-            return message.aliased_parts(flags, subscription_ids, remaining, alias, with_topic=False)
+            return message.encode(flags, subscription_ids, remaining, alias, with_topic=False)
         if len(aliases) >= self._maximum or len(topic.encode()) <= _ALIAS_BYTES:
             return None
         alias = len(aliases) + 1
-        head, tail = message.aliased_parts(flags, subscription_ids, remaining, alias, with_topic=True)
+        head, tail = message.encode(flags, subscription_ids, remaining, alias, with_topic=True)
         if len(head) + len(tail) + 2 > maximum_packet_size:
             return None
         aliases[topic] = alias

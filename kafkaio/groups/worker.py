@@ -43,7 +43,6 @@ _REFRESH, _REFRESH_ROUND_TRIPS = 2.0, 15  # seconds between metadata requests, w
 _MEMBERSHIP, _BATCH = "membership", "batch"
 _SETTINGS = {
     "coordinator.query.interval.ms": 2_000,  # a frozen coordinator sends no error that would prompt a query
-    "fetch.queue.backoff.ms": 10,
     "fetch.wait.max.ms": 300,  # a partition that has just loaded waits for the fetch in flight
 }
 

@@ -26,6 +26,7 @@ REQUIRED = {
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
     "a chaos run": "tests/bench/chaos/test_run.py",
     "a reconnect storm": "tests/storm/test_storm.py",
+    "firmware for a fleet": "tests/sizes/test_firmware.py::test_an_image",
     "a slow Kafka": "tests/slow_kafka/",
     "Spark 3.5": "tests/packaging/test_spark_wheel.py::test_a_job_reads_and_writes",
     "Spark Connect": "tests/library/test_platforms.py::test_the_library_works_on[4.2-connect]",

@@ -271,7 +271,7 @@ class TestStore:
         assert 50 <= store.operations - before <= 70
         before = store.operations
         store.backlog(0, "a")
-        assert 3 <= store.operations - before <= 6
+        assert 3 <= store.operations - before <= 9  # Redis reads 16 entries with a command
         before = store.operations
         healthy = [
             record for place in range(60, 160, 2) for record in (message(place), acked(place + 1, place))

@@ -79,12 +79,15 @@ class QueueReader:
                     at for at in offsets_of((floor, *wanted.progress.acked, wanted.end)) if at >= floor
                 }
                 stored = (one for at, one in queued.items() if at in declined)
-                logged = backlogs.logged(key, sorted(declined - queued.keys()))
-                return _portion(read, merge(stored, logged, key=attrgetter("offset")))
-            if not (trimmed := backlogs.unfinished(key, queue.trimmed)):
+                unread = backlogs.messages(key, sorted(declined.intersection(queue.unread)))
+                logged = backlogs.logged(key, sorted(declined.difference(queued, queue.unread)))
+                return _portion(read, merge(stored, unread, logged, key=attrgetter("offset")))
+            trimmed = backlogs.unfinished(key, queue.trimmed)
+            if not trimmed and not queue.unread_shared:
                 return _portion(read, queued.values())
-            offsets = array("q", (at for at, _ in groupby(merge(trimmed, queued))))
-        portion = _portion(read, backlogs.logged(key, offsets[bisect_left(offsets, floor) :]))
+            offsets = array("q", (at for at, _ in groupby(merge(trimmed, queued, queue.unread_shared))))
+        fetch = backlogs.logged if wanted.has_ended else backlogs.messages
+        portion = _portion(read, fetch(key, offsets[bisect_left(offsets, floor) :]))
         portion.offsets = offsets
         return portion
 
@@ -136,7 +139,7 @@ def _portion(read: Read, queue: Iterable[Message]) -> Portion:
             portion.discarded += not is_repeat and is_unfinished(offset, group)
         if not is_group(group) or group in read.kept_groups or not is_unfinished(offset, group):
             continue
-        size += len(message.value) + sum(len(value or b"") for _, value in message.headers)
+        size += message.memory_bytes
         if offset in sent and read.session is not None:
             portion.sent.append(message)  # its next connection resends it [MQTT-4.4.0-1]
         elif (offset in sent or wanted.is_sent_unknown) and not is_below_qos_2(message, wanted.below_qos_2):

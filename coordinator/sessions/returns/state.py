@@ -64,7 +64,7 @@ class Portion:
     marks: str | None = None
     """The deduplication state at `end`, if that count needs it."""
     offsets: Sequence[int] | None = None
-    """All shared messages of a queue that the store has trimmed. Finding them takes a pass over the log."""
+    """All shared messages of a long or trimmed queue. Finding them takes a pass over the store or the log."""
 
 
 class ShareReturns:
@@ -154,7 +154,13 @@ class ShareReturns:
         has_queue = session is not None and session.is_persistent and session.client_type != APPLICATION
         if has_queue:
             yield self._left_group(client_id)
-        yield Recover(client_id, event.offsets, has_queue)
+        returning = [
+            range(one.progress.floor, one.end or 0)
+            for one in self._pending.get(client_id, {}).values()
+            if one.has_ended and one.client_type == DEVICE
+        ]
+        offsets = tuple(at for at in event.offsets if not any(at in some for some in returning))
+        yield Recover(client_id, offsets, has_queue)
 
     def application_ended(self, client_id: str, sent: tuple[int, ...] | None) -> Iterator[Effect]:
         """Call it before the session's state is deleted. Its Kafka topic stays until the entry is done."""
@@ -175,7 +181,7 @@ class ShareReturns:
         yield self.put(client_id, connection, pending)
 
     def device_ended(self, release: Release, trimmed: range) -> Store:
-        """The log has shared messages of an ended session at these offsets, which the store had trimmed."""
+        """The log has shared messages of an ended session at these offsets, which its end has not returned."""
         pending = PendingReturn(
             connection="",
             client_type=DEVICE,

@@ -17,7 +17,7 @@ from edge.gateway.connections.handler import Handler
 from edge.gateway.connections.initial_messages import InitialMessages, Progress
 from edge.gateway.connections.outbox import Outbox
 from edge.gateway.connections.peer_chain import peer_chain
-from edge.gateway.connections.unsent import UnsentBudget, UnsentFrames
+from edge.gateway.connections.unsent import WRITE_BYTES, UnsentBudget, UnsentFrames
 from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
@@ -34,6 +34,7 @@ from edge.mqtt.events import (
     UnsubscribeReceived,
 )
 from edge.mqtt.limits import ServerLimits
+from edge.mqtt.message import SHARED_BYTES
 from edge.mqtt.ordered_server import OrderedServerConnection
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
@@ -51,8 +52,8 @@ _DRAIN_TIMEOUT = 30.0  # seconds that a closed connection's backlog waits for Ka
 _STALL_TIMEOUT = 5.0  # seconds that a full backlog may stall before its QoS 0 publishes are dropped
 _DECODED_AT_ONCE = 16 << 10  # bytes of filters before other clients run; `flush` schedules the rest (I10)
 _PACKET_COST = 8  # what any other waiting packet counts towards that
-_WRITE_BYTES = 256 << 10  # a transport's share of the output; the rest waits in `UnsentFrames`
-_BURST_BYTES = 1 << 20  # written at once to a socket that is not full, which is cheaper per message
+_WHOLE_BYTES = SHARED_BYTES // 4  # if all frames are smaller, each is a whole packet
+_LAST_WRITE_BYTES = 128 << 10  # a closing transport gets no more at once, because it copies shared payloads
 _UNREAD_ANSWER_BYTES = 65_536  # reading pauses above this, because each packet would add to them (I10)
 _CLOSE_TIMEOUT = 5.0  # seconds for a client to read the last output and close its side
 
@@ -68,6 +69,7 @@ class Connection(ClientState, asyncio.Protocol):
         "_has_eof",
         "_has_left",
         "_initial",
+        "_is_closing",
         "_is_held_back",
         "_lingers",
         "_loop",
@@ -79,6 +81,7 @@ class Connection(ClientState, asyncio.Protocol):
         "_undecoded_bytes",
         "_unsent",
         "core",
+        "drains",
         "is_backlog_full",
         "is_congested",
         "is_paused",
@@ -107,6 +110,8 @@ class Connection(ClientState, asyncio.Protocol):
         """Whether reading is paused because too many of its packets wait."""
         self.is_congested = False
         """Whether its socket is full, so that messages that can wait should."""
+        self.drains = 0
+        """How often its full socket has had room again."""
         self.is_slow = False
         """Whether its output exceeds `max_unsent_bytes` or the node's budget, so that QoS 0 is dropped."""
         self.max_unsent_bytes = max_unsent_bytes
@@ -128,6 +133,7 @@ class Connection(ClientState, asyncio.Protocol):
         self._is_held_back = False
         self._has_left = False
         self._lingers = False
+        self._is_closing = False
         self._has_eof = False
         self._undecoded_bytes = 0
         self._stall_timer: asyncio.TimerHandle | None = None
@@ -138,7 +144,7 @@ class Connection(ClientState, asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """The client has connected."""
         self._transport = cast(asyncio.Transport, transport)
-        self._transport.set_write_buffer_limits(high=min(self.max_unsent_bytes, _WRITE_BYTES))
+        self._transport.set_write_buffer_limits(high=min(self.max_unsent_bytes, WRITE_BYTES))
         self._handler.opened()
         self._watch_deadline()
 
@@ -200,7 +206,12 @@ class Connection(ClientState, asyncio.Protocol):
         self.is_congested = False
         if self._unsent is None or self._unsent.size <= self._unsent_limit // 4:
             self.is_slow = False
+        self.drains += 1
         self._write_unsent()
+        if self.core.close_wanted:
+            self.changed()
+        if self.feed is not None and not self.is_congested:
+            self.feed.pump()
         if self.wants_more is not None and not self.is_congested:
             self.wants_more()
 
@@ -335,17 +346,29 @@ class Connection(ClientState, asyncio.Protocol):
             if core.is_draining:
                 core.data_to_send()  # Deliveries must not accumulate for a client that is gone.
             return
-        if frames := core.data_to_send():
-            if self.is_congested or len(data := b"".join(frames)) > _BURST_BYTES:
-                self._keep_unsent(frames)
-            else:
-                self._write(transport, data)
+        self.write_output()
         if core.close_wanted and not self._lingers and not transport.is_closing():
             self._close(transport)  # once: asyncio's TLS transport fails on a second close
 
+    def write_output(self) -> None:
+        """Pass the core's output to the socket now. Afterwards that is congested, or nothing waits."""
+        transport = self._transport
+        if transport is None or transport.is_closing() or not (frames := self.core.data_to_send()):
+            return
+        if not self.is_congested and sum(map(len, frames)) <= WRITE_BYTES:
+            self._write(transport, b"".join(frames))
+            return
+        written = 0
+        if (longest := max(map(len, frames))) < _WHOLE_BYTES:  # cheaper per message than `UnsentFrames`
+            step = WRITE_BYTES // longest
+            while written < len(frames) and not self.is_congested and not transport.is_closing():
+                self._write(transport, b"".join(frames[written : written + step]))
+                written += step
+        self._keep_unsent(frames[written:])
+
     @property
     def _unsent_limit(self) -> int:
-        return max(self.max_unsent_bytes - _WRITE_BYTES, 0)
+        return max(self.max_unsent_bytes - WRITE_BYTES, 0)
 
     def _keep_unsent(self, frames: list[bytes]) -> None:
         if frames:
@@ -358,7 +381,7 @@ class Connection(ClientState, asyncio.Protocol):
         transport, unsent = self._transport, self._unsent
         if transport is not None and unsent is not None:
             while unsent.size and not self.is_congested and not transport.is_closing():
-                self._write(transport, unsent.take(_WRITE_BYTES))
+                self._write(transport, unsent.take(WRITE_BYTES))
             if not unsent.size:
                 self._unsent = None
         self._limit_unsent()
@@ -401,6 +424,11 @@ class Connection(ClientState, asyncio.Protocol):
         Closing with unread input resets the connection, which can lose a DISCONNECT. So half-close, and discard input
         until the client closes.
         """
+        if self._unsent is not None and self._unsent.size - self._unsent.droppable_bytes > _LAST_WRITE_BYTES:
+            if not self._is_closing:
+                self._is_closing = True
+                self._loop.call_later(_CLOSE_TIMEOUT, transport.abort)
+            return  # `resume_writing` leads here again
         closes_at_once = self._has_left or self._is_held_back
         self._write_rest(transport)
         if closes_at_once or not transport.can_write_eof():

@@ -16,68 +16,90 @@ from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
 from telemetry.counters import Counters
 
+WRITE_BYTES = 32 << 10
+"""A transport copies what it is given, so it gets so much at a time, and none while it holds more (I24)."""
 _OVERHEAD = 48  # bytes that a waiting frame costs besides its content
 
 
 class UnsentFrames:
-    """One connection's frames, in order. No I/O."""
+    """One connection's packets, in order. No I/O."""
 
-    __slots__ = ("_frames", "_kinds", "answer_bytes", "droppable_bytes", "size")
+    __slots__ = ("_begun", "_kinds", "_packets", "answer_bytes", "droppable_bytes", "size")
 
     _ANSWER, _MESSAGE, _DROPPABLE = range(3)
 
     def __init__(self) -> None:
-        self._frames: deque[bytes] = deque()
+        self._packets: deque[bytes | list[bytes]] = deque()
+        """A large one has several chunks."""
         self._kinds: deque[int] = deque()
+        self._begun: deque[memoryview] = deque()
+        """The rest of a packet that is partly taken."""
         self.size = 0
-        """The memory of all frames."""
+        """The memory of all packets."""
         self.droppable_bytes = 0
         """That of the QoS 0 messages."""
         self.answer_bytes = 0
         """The length of the packets other than PUBLISH."""
 
     def add(self, frames: Iterable[bytes], *, has_aliases: bool) -> None:
-        """Append the core's output, in which a large QoS 1 or 2 message has two frames."""
-        is_tail = False
+        """Append the core's output."""
+        frames = iter(frames)
         for frame in frames:
-            if is_tail:
-                kind, is_tail = self._MESSAGE, False
-            elif frame[0] >> 4 != PacketType.PUBLISH:
+            header, chunks = PacketCursor(frame, 1), [frame]
+            missing = header.variable() - header.remaining
+            while missing > 0:
+                chunks.append(next(frames))
+                missing -= len(chunks[-1])
+            if frame[0] >> 4 != PacketType.PUBLISH:
                 kind = self._ANSWER
-            elif frame[0] & 0b110:
-                header = PacketCursor(frame, 1)
-                kind, is_tail = self._MESSAGE, header.variable() > header.remaining
+            elif frame[0] & 0b110 or (has_aliases and _defines_alias(b"".join(chunks))):
+                kind = self._MESSAGE
             else:
-                kind = self._MESSAGE if has_aliases and _defines_alias(frame) else self._DROPPABLE
-            self._frames.append(frame)
+                kind = self._DROPPABLE
+            self._packets.append(chunks if len(chunks) > 1 else frame)
             self._kinds.append(kind)
-            self._count(frame, kind, 1)
+            self._count(sum(map(len, chunks)), kind, 1)
 
     def take(self, size: int) -> bytes:
-        """Remove the first frames, until they have this many bytes."""
-        taken = []
-        while self._frames and size > 0:
-            taken.append(frame := self._frames.popleft())
-            self._count(frame, self._kinds.popleft(), -1)
-            size -= len(frame)
+        """Remove the first bytes, at most this many."""
+        taken: list[bytes | memoryview] = []
+        while size > 0 and (self._begun or self._packets):
+            if self._begun:
+                chunk = self._begun.popleft()
+                if len(chunk) > size:
+                    self._begun.appendleft(chunk[size:])
+                taken.append(chunk[:size])
+                self.size -= len(taken[-1])
+                size -= len(taken[-1])
+                continue
+            packet = self._packets.popleft()
+            chunks = packet if isinstance(packet, list) else [packet]
+            length = sum(map(len, chunks))
+            self._count(length, self._kinds.popleft(), -1)
+            if length <= size:
+                taken += chunks
+                size -= length
+            else:
+                self._begun += map(memoryview, chunks)
+                self.size += length
         return b"".join(taken)
 
     def drop_qos0(self) -> int:
-        """Remove the QoS 0 messages; returns their number."""
-        count = len(self._frames)
-        pairs = zip(self._frames, self._kinds, strict=True)
-        self._frames = deque(frame for frame, kind in pairs if kind != self._DROPPABLE)
+        """Remove the QoS 0 messages that have not begun; returns their number."""
+        count = len(self._packets)
+        pairs = zip(self._packets, self._kinds, strict=True)
+        self._packets = deque(packet for packet, kind in pairs if kind != self._DROPPABLE)
         self._kinds = deque(kind for kind in self._kinds if kind != self._DROPPABLE)
         self.size -= self.droppable_bytes
         self.droppable_bytes = 0
-        return count - len(self._frames)
+        return count - len(self._packets)
 
-    def _count(self, frame: bytes, kind: int, sign: int) -> None:
-        self.size += sign * (len(frame) + _OVERHEAD)
+    def _count(self, length: int, kind: int, sign: int) -> None:
+        self.size += sign * (length + _OVERHEAD)
         if kind == self._DROPPABLE:
-            self.droppable_bytes += sign * (len(frame) + _OVERHEAD)
+            self.droppable_bytes += sign * (length + _OVERHEAD)
         elif kind == self._ANSWER:
-            self.answer_bytes += sign * len(frame)
+            self.answer_bytes += sign * length
 
 
 def _defines_alias(frame: bytes) -> bool:

@@ -93,6 +93,7 @@ class Fanout:
         requeue: Callable[[SharedRecord], None],
         order: LiveOrder[Connection],
         tracing: Tracing,
+        count_queued: Callable[[OutgoingMessage], None] = lambda _message: None,
     ) -> None:
         """Prepare to deliver.
 
@@ -105,8 +106,10 @@ class Fanout:
             requeue: Takes a message for a share group member that has left.
             order: Keeps retained and live messages from going backwards.
             tracing: The node's.
+            count_queued: Is told of each message that a clean session may keep until its acknowledgement.
         """
         self._order = order
+        self._count_queued = count_queued
         self._connected = connected
         self._requeue = requeue
         self._share_repeats = ShareRepeats()
@@ -168,6 +171,8 @@ class Fanout:
             return
         record = publish_record.decode(route.topic.encode(), value, headers)
         outgoing = outgoing_message(record, self._now)
+        if record.qos:
+            self._count_queued(outgoing)
         holders = self._order.admit(
             route.partition, route.offset, route.filter, route.topic, record.retain, holders
         )
@@ -222,6 +227,7 @@ class Fanout:
             and not (connection.is_persistent and min(record.qos, subscription.qos))
         ):
             message = outgoing_message(record, self._now, shared)
+            self._count_queued(message)
             self._deliver(connection, subscription, route, record, message, ())
         elif record.qos and not is_of_application_share(route.partition):
             self._requeue(shared)

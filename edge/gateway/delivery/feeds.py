@@ -16,7 +16,9 @@ from edge.gateway.connections.client_state import SessionFeed
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
+from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.requeuing import Requeuing
+from edge.gateway.delivery.sender import Sender
 from edge.gateway.matching.local import LocalSubscriptions
 from sluicemq.kafka.timeouts import round_trip
 
@@ -27,12 +29,17 @@ class Feeds(Generic[FeedT]):
     """The feeds of one client type."""
 
     def __init__(
-        self, context: EdgeContext, local: LocalSubscriptions[Connection], events: SessionEvents
+        self,
+        context: EdgeContext,
+        local: LocalSubscriptions[Connection],
+        events: SessionEvents,
+        memory: DeliveryMemory,
     ) -> None:
         self._local, self._link, self._counters = local, context.link, context.counters
         self._loop = asyncio.get_running_loop()
         self._round_trip = round_trip(context.config.connection)
         self._events = events
+        self._memory = memory
         self._feeds: dict[Connection, FeedT] = {}
         self._requeuings: dict[Connection, Requeuing] = {}
         local.on_group_left(self._group_left)
@@ -41,6 +48,10 @@ class Feeds(Generic[FeedT]):
         """Send as much as the window allows."""
         if (feed := self._feeds.get(connection)) is not None:
             feed.pump()
+
+    def _sender(self, connection: Connection, log_name: str) -> Sender:
+        find = partial(self._local.counting, connection)
+        return Sender(connection, log_name, self._counters, find, self._memory.writes)
 
     def _requeuing(
         self, connection: Connection, declined: Callable[[Sequence[Message]], None]
@@ -54,6 +65,7 @@ class Feeds(Generic[FeedT]):
 
     def _remove(self, connection: Connection) -> FeedT | None:
         self._requeuings.pop(connection, None)
+        self._memory.writes.release(connection)
         return self._feeds.pop(connection, None)
 
     def _group_left(self, connection: Connection, _group: str) -> None:

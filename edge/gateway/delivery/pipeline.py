@@ -10,10 +10,12 @@ from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.applications.applications import Applications
+from edge.gateway.delivery.clean_queues import CleanQueues
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
+from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.limits.client_rates import open_rates
 from edge.gateway.matching.local import LocalSubscriptions
@@ -49,15 +51,17 @@ class DeliveryPipeline:
             returning.requeue_record,
             order,
             tracing,
+            CleanQueues(config.max_total_unsent_bytes, registry, counters).count,
         )
+        memory = DeliveryMemory(config.delivery_buffer_bytes, counters)
         context.messages.follow(config.topics.downlink(config.node), fanout.take)
         context.messages.follow(config.topics.share_downlink(config.node), fanout.take)
         devices = (
-            Devices(context, local, Streams(context, deduplication, tracing), session_events)
+            Devices(context, local, Streams(context, deduplication, tracing), session_events, memory)
             if context.has_store
             else None
         )
-        self._applications = Applications(context, local, deduplication, session_events)
+        self._applications = Applications(context, local, deduplication, session_events, memory)
         self.sessions = PersistentSessions(
             link, subscribing, devices, self._applications, returning, config.mqtt_limits
         )

@@ -8,9 +8,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
+from msgspec import structs
+
 from contracts import publish_record
 from contracts.integration_session import POSITION_PROPERTY, position
-from contracts.persisted_record import Message, packet_id
+from contracts.persisted_record import MESSAGE_BYTES, Message, packet_id
 from contracts.retained_record import is_copy
 from contracts.routed_record import Route
 from contracts.session_event import by_offset
@@ -18,6 +20,8 @@ from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
+from edge.gateway.connections.unsent import WRITE_BYTES
+from edge.gateway.delivery.large_writes import Claim, LargeWrites
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.matching.local import FindSubscriptions, Subscription
@@ -44,6 +48,7 @@ class Sender:
         log_name: str,
         counters: Counters,
         find: FindSubscriptions,
+        writes: LargeWrites,
     ) -> None:
         """Prepare to send.
 
@@ -52,12 +57,17 @@ class Sender:
             log_name: The Kafka topic of the messages, for log lines.
             counters: The gateway's.
             find: Looks up the client's subscriptions that match a message.
+            writes: The node's.
         """
         self.connection = connection
         self.client_id = connection.client_id
         self._log_name = log_name
         self._counters = counters
         self._find = find
+        self._writes = writes
+        self._is_writing = False
+        """Whether it has begun the message of its claim."""
+        self._unwritten = 0
         self._newest = connection.last_sent = connection.last_sent or LastSent()
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
@@ -74,6 +84,23 @@ class Sender:
     def window(self) -> int:
         """The most messages in flight."""
         return self.connection.core.limits.maximum_in_flight
+
+    @property
+    def has_room(self) -> bool:
+        """Whether the window and the socket have room."""
+        return self.connection.core.has_room and not self.connection.is_congested
+
+    def can_write(self, claim: Claim | None) -> bool:
+        """Whether the socket and the node have room for a message. If not, the feed is pumped when they have."""
+        return not self.connection.is_congested and (
+            claim is None or self._writes.acquire(self.connection, claim)
+        )
+
+    def release_written(self) -> None:
+        """Release the last claim if the socket has taken its message. A feed calls it before it sends."""
+        if self._is_writing and not self.connection.is_congested:
+            self._is_writing = False
+            self._writes.release(self.connection)
 
     def can_send(self, offset: int) -> bool:
         """Whether the window has room and this offset's packet id is free."""
@@ -105,12 +132,13 @@ class Sender:
         self.connection.changed()
 
     def send(
-        self, message: Message, *, dup: bool, was_sent: bool = False, is_uncertain: bool = False
+        self, message: Message, size: int, *, dup: bool, was_sent: bool = False, is_uncertain: bool = False
     ) -> bool:
-        """Send a message; check `can_send` first.
+        """Send a message; check `can_send` and `can_write` first.
 
         Args:
             message: The message.
+            size: Its `memory_bytes`.
             dup: Whether it may have been sent before.
             was_sent: Whether it certainly was. It is then resent even if the client has unsubscribed [MQTT-3.10.4-3].
             is_uncertain: Whether it was queued before this connection, and it is unknown what was sent then.
@@ -118,6 +146,9 @@ class Sender:
         Returns:
             False if it was dropped, so that no acknowledgement will follow.
         """
+        if size > WRITE_BYTES:
+            self._is_writing = True
+            message = structs.replace(message, value=self._writes.share(self.connection, message.value))
         try:
             outcome = self._try_to_send(message, dup, was_sent, is_uncertain)
         except (RecordError, LocalProtocolError) as error:  # the latter: it cannot be encoded
@@ -130,7 +161,14 @@ class Sender:
                 error,
                 extra={"client": self.client_id, "topic": message.topic, "message_id": source},
             )
-            return False
+            outcome = None
+        self._unwritten += size - MESSAGE_BYTES
+        if (
+            self._is_writing or self._unwritten >= WRITE_BYTES
+        ):  # only a write shows whether the socket is full
+            self._unwritten = 0
+            self.connection.write_output()
+            self.release_written()
         if self.connection.tracer is not None and outcome is not None:
             self.connection.tracer.sent(self.connection, message, outcome, dup)
         if outcome is DeliveryOutcome.SENT:
@@ -180,7 +218,7 @@ class Sender:
         outgoing = outgoing_message(record, now, message.offset)
         if self.sends_positions:
             _add_position(outgoing, message)
-        return self.connection.core.deliver_as(
+        outcome = self.connection.core.deliver_as(
             self.id_of(message.offset),
             outgoing,
             qos,
@@ -190,6 +228,8 @@ class Sender:
             dup=dup,
             now=now,
         )
+        outgoing.drop_content()  # the next connection would read it from the log
+        return outcome
 
 
 def _add_position(outgoing: OutgoingMessage, message: Message) -> None:

@@ -23,7 +23,7 @@ def uplink_appender(
 
 def consumer_settings(kafka: KafkaConnection) -> dict[str, Any]:
     """Overrides for the downlinks. A fetch returns as soon as there is a record, however long it may wait."""
-    return _shared(kafka) | {"fetch.wait.max.ms": 3_000, "queued.max.messages.kbytes": 8_192}
+    return _shared(kafka) | {"fetch.wait.max.ms": 3_000}
 
 
 def _shared(kafka: KafkaConnection) -> dict[str, Any]:

@@ -11,12 +11,11 @@ from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_heade
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Publish
-from edge.mqtt.properties import NO_PROPERTIES, Properties
+from edge.mqtt.properties import NO_PROPERTIES, content_bytes
 from edge.mqtt.reason_codes import ReasonCode
 from telemetry.stall_watchdog import StallWatchdog
 
 _OVERHEAD_BYTES = 512  # approximate memory of a pending publish, without its topic, payload and properties
-_PAIR_BYTES = 160  # the same for a user property
 
 
 class Owner(Protocol):
@@ -56,7 +55,7 @@ class PendingPublish(InboundMessage):
         self.size = len(packet.payload) + len(packet.topic) + _OVERHEAD_BYTES
         if packet.properties is not NO_PROPERTIES:
             self.headers += property_headers(message_properties(packet.properties))
-            self.size += _size_of(packet.properties)
+            self.size += content_bytes(packet.properties)
 
     def is_withdrawn(self) -> bool:
         """If the session may have moved, the client resends QoS 1 and 2 (I5)."""
@@ -72,10 +71,3 @@ class PendingPublish(InboundMessage):
     @override
     def settle(self, result: Result) -> None:
         self._owner.settle(self, result)
-
-
-def _size_of(properties: Properties) -> int:
-    size = len(properties.content_type or "") + len(properties.response_topic or "")
-    for name, value in properties.user_properties:
-        size += len(name) + len(value) + _PAIR_BYTES
-    return size + len(properties.correlation_data or b"")

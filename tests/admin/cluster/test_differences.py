@@ -32,6 +32,7 @@ OTHER_VALUES = {
     "delayed_available": False,
     "sessions_limit": 1,
     "applications_limit": 1,
+    "wills_max_bytes": 1,
     "application_topic_properties": "retention.ms:1",
     "app_removal_delay": 1,
     "presence": True,

@@ -13,6 +13,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.port import Log, Result
 from contracts.persisted_log import PartitionFold, Position, Repeats
+from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.cursor import PersistedLogCursor, decode_record
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
@@ -21,6 +22,7 @@ from coordinator.forwarding.relay import Relay
 from coordinator.services import Services
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.devices.streams import Streams
+from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.events import DeliveryCompleted
@@ -55,6 +57,7 @@ class World:
         self._ranges._offsets = SimpleNamespace(end=lambda *_: len(self.log))
         self._ranges._ranges = SimpleNamespace(records=self._records)
         self.reread = 0
+        self.budget = QueueBudget(32 << 20)
         self.add_forwarder()
 
     def _records(self, _topic, _partition, start, end):
@@ -77,7 +80,7 @@ class World:
         outlets = Outlets(TOPICS, self.services, self)
         end = len(self.log)
         self.forwarders.append(
-            ForwardedPartition(cursor, self.store, self._ranges, outlets, end, self.append)
+            ForwardedPartition(cursor, self.store, self._ranges, outlets, end, self.append, self.budget)
         )
 
     def move_partition(self, *, has_store=True):
@@ -129,7 +132,9 @@ class World:
 class Edge:
     """An edge with one client, and its coordinator's relay."""
 
-    def __init__(self, world, node="gw1", max_queued=1_000, max_bytes=1 << 20, *, is_local=False):
+    def __init__(
+        self, world, node="gw1", max_queued=1_000, max_bytes=1 << 20, *, is_local=False, memory=128 << 20
+    ):
         self.world, self.result, self.fenced_logs = world, Result(), set(Log)
         self.declined, self.decline_result = [], Result()
         self.local, self.deduplication, self.counters = (
@@ -147,8 +152,13 @@ class Edge:
         context = SimpleNamespace(
             config=config, incarnation="boot", counters=self.counters, link=self.link, messages=self
         )
+        self.memory = DeliveryMemory(memory, self.counters)
         self.devices = Devices(
-            context, self.local, Streams(context, self.deduplication, SimpleNamespace(active=None)), self
+            context,
+            self.local,
+            Streams(context, self.deduplication, SimpleNamespace(active=None)),
+            self,
+            self.memory,
         )
         world.edges.append(self)
 

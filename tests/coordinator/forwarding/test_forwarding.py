@@ -8,7 +8,8 @@ import pytest
 from contracts.link import messages
 from contracts.link.forwarding import Frame, StreamRequest
 from contracts.link.port import FENCED, Log
-from contracts.persisted_record import EventKind, Message, packet_id
+from contracts.persisted_record import EventKind, packet_id
+from coordinator.forwarding.backlog import Backlog, Room
 from coordinator.forwarding.partition import STREAM_TIMEOUT
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import PubComp, PubRec, PubRel
@@ -251,7 +252,8 @@ async def test_a_damaged_stored_message_is_skipped(world, edge, monkeypatch, dam
     assert await edge.drain() == expected
 
 
-async def test_a_late_pubrec_from_an_earlier_node_gets_one_pubrel_after_a_move(world):
+async def test_a_late_pubrec_from_an_earlier_node_gets_one_pubrel_after_a_reload(world, monkeypatch):
+    monkeypatch.setattr("coordinator.forwarding.backlog._MOST_ENCODED", 0)
     edge = Edge(world, max_bytes=1)
     world.route(2, qos=2)
     await edge.connect()
@@ -268,8 +270,9 @@ async def test_a_load_does_not_hold_acknowledged_messages_while_the_sink_lags(wo
     await edge.connect()
     assert world.route(30) + world.route(30, qos=2) == await edge.drain()
     queued = world.route(2)
-    records = world._ranges.read(0, {"c": None}, len(world.log))["c"].records
-    assert [one.value for one in records if isinstance(one, Message)] == queued
+    backlog = Backlog("c", world.store.backlog(0, "c"), Room(3_000))
+    world._ranges.complete(0, {"c": backlog}, len(world.log))
+    assert [one.value for one in backlog.first_messages()] == queued
 
 
 async def test_the_confirmation_separates_the_queue_from_later_subscriptions(world, edge):

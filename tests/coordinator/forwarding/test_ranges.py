@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -54,13 +55,17 @@ def position(next_offset: int) -> Position:
 
 
 def read(reader: OffsetRangeReader, starts: dict[str, Position | None], end: int) -> dict[str, list[int]]:
-    found = reader.thread.submit(reader.read, 0, starts, end).result(TIMEOUT)
-    return {client_id: [record.offset for record in records] for client_id, (records, _) in found.items()}
+    found = {name: [] for name in starts}
+    backlogs = {
+        name: SimpleNamespace(position=start, take=found[name].append) for name, start in starts.items()
+    }
+    reader.thread.submit(reader.complete, 0, backlogs, end).result(TIMEOUT)
+    return {name: [record.offset for record in records] for name, records in found.items()}
 
 
 def test_each_client_gets_its_records_without_duplicates(reader: OffsetRangeReader) -> None:
     whole = read(reader, {"a": None, "b": None, "c": None, "nobody": None}, len(RECORDS))
-    assert whole == {"a": [2, 4, 10, 11], "b": [1, 3, 8], "c": [7, 9], "nobody": []}  # 4 acknowledges 0
+    assert whole == {"a": [0, 2, 4, 10, 11], "b": [1, 3, 8], "c": [7, 9], "nobody": []}
 
 
 @pytest.mark.parametrize("end", [6, len(RECORDS)])

@@ -51,13 +51,26 @@ async def test_only_qos_0_copies_are_in_the_page(here, is_application, log):
 
 
 async def test_copies_in_flight_are_bounded(here, monkeypatch):
-    monkeypatch.setattr(queued_copies, "_MAX_IN_FLIGHT", 100)
+    monkeypatch.setattr(queued_copies, "_CLIENT_BYTES", 100_000)
     here.read()
-    for _ in range(COUNT // 100):
+    while not here.pages:
         await settle()
-        assert len(here.appender.durable) == 100
+        assert 0 < len(here.appender.durable) <= 100
         await here.acknowledge()
-    assert (len(here.pages), len(here.appender.appended)) == (1, COUNT)
+    assert len(here.appender.appended) == COUNT
+
+
+async def test_all_clients_share_a_bound_that_a_small_copy_passes(here, monkeypatch):
+    monkeypatch.setattr(queued_copies, "copy_bytes", lambda one: 1 << 20 if one.topic == "t/0" else 0)
+    for number in range(65):
+        filters = (RetainedFilter(0, "t/0" if number < 64 else "t/1", 1),)
+        here.link.ask(ReadRetained(number, f"c{number}", filters, is_persistent=True), here.pages.append)
+    here.barrier.open()
+    await settle()
+    assert list(map(int, here.appender.values)) == [0] * 8 + [1]
+    for _ in range(8):
+        await here.acknowledge()
+    assert (len(here.pages), len(here.appender.appended)) == (65, 65)
 
 
 async def test_a_full_producer_is_awaited(here):

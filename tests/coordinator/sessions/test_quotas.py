@@ -15,6 +15,7 @@ from contracts.session_event import (
     Granted,
     Rejected,
 )
+from contracts.will_record import Will
 from coordinator.sessions.effects import Answer
 from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.quotas import Quotas
@@ -23,18 +24,18 @@ from coordinator.sessions.quotas import Quotas
 class Setting:
     """One partition, and the session count of the others."""
 
-    def __init__(self, sessions: int = 0, applications: int = 0) -> None:
-        self.quotas = Quotas(sessions, applications)
+    def __init__(self, sessions: int = 0, applications: int = 0, will_bytes=0) -> None:
+        self.quotas = Quotas(sessions, applications, will_bytes)
         self.ownership = Ownership(quotas=self.quotas)
         self.elsewhere = Census()
         self.number = 0
 
     def connect(
-        self, client_id: str, expiry: int = 60, type: str = DEVICE, clean: bool = False
+        self, client_id: str, expiry: int = 60, type: str = DEVICE, clean: bool = False, will=None
     ) -> int | None:
         """The reason code of a rejection; None for a grant, -1 while a takeover is pending."""
         self.number += 1
-        event = ConnectRequested("gw1", "boot", f"c{self.number}", clean, expiry, 5, type, 0)
+        event = ConnectRequested("gw1", "boot", f"c{self.number}", clean, expiry, 5, type, 0, will=will)
         effects = self.ownership.apply(client_id, event, 0, self.elsewhere)
         answers = [effect.answer for effect in effects if isinstance(effect, Answer)]
         own = [answer for answer in answers if answer.connection == event.connection]
@@ -118,3 +119,19 @@ def test_the_session_count_round_trips_through_offset_metadata() -> None:
 )
 def test_foreign_offset_metadata_counts_as_no_sessions(metadata: str) -> None:
     assert decode(metadata) == Census()
+
+
+@pytest.mark.parametrize(
+    "large", [Will("w", bytes(60_000)), Will("w", b"", (("correlation-data", bytes(60_000)),))]
+)
+def test_only_further_large_wills_are_rejected_above_their_quota(large):
+    here = Setting(will_bytes=130_000)
+    assert [here.connect(name, will=large) for name in "abc"] == [None, None, 0x97]
+    assert here.connect("a", will=large) == -1  # it replaces its own
+    assert here.connect("c", will=Will("w", bytes(900))) is None
+    here.end("a")
+    here.end("b")
+    assert here.connect("d", will=large) is None
+    for name in "acd":
+        here.end(name)
+    assert here.ownership.will_bytes == 0

@@ -234,6 +234,9 @@ class World:
         self.stall()
         return Queue(queued, range(0))
 
+    def messages(self, key, offsets):
+        return [one for one in self.queue(key) if one.offset in offsets]
+
     def _new_dispatcher(self):
         dispatcher = Dispatcher(self.context, self, self, set)
         dispatcher._appends.connect = lambda: Producer(self)

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
+from contracts.persisted_record import Message
 from contracts.share_strategies import Strategies, StrategyName
 from contracts.shared_record import SOURCES, RecordHeaders
 from coordinator.shares import dispatch as dispatch_module
@@ -215,12 +216,21 @@ def test_undo_restores_the_committed_state() -> None:
 
 
 def test_parked_messages_are_split_into_bounded_batches(monkeypatch: pytest.MonkeyPatch) -> None:
-    parked = [(number, SharedMessage(G, 1, b"x" * 10, [])) for number in range(7)]
-    assert portions_of(parked) == [parked]
-    assert portions_of([]) == [[]]
+    parked = [
+        Message(number, G, 0, number, "a", G, b"", [("property", bytes(10_000))]) for number in range(7)
+    ]
+
+    def portions():
+        found = list(portions_of(parked))
+        assert [at for portion, _ in found for at, _ in portion] == list(range(7))
+        assert [is_last for _, is_last in found] == [False] * (len(found) - 1) + [True]
+        return [len(portion) for portion, _ in found]
+
+    assert portions() == [7]
+    assert list(portions_of([])) == [([], True)]
     monkeypatch.setattr(dispatch_module, "PORTION", 3)
-    assert [len(portion) for portion in portions_of(parked)] == [3, 3, 1]
-    monkeypatch.setattr(dispatch_module, "PORTION_BYTES", 25)
-    assert portions_of(parked) == [parked[:2], parked[2:4], parked[4:6], parked[6:]]
+    assert portions() == [3, 3, 1]
+    monkeypatch.setattr(dispatch_module, "PORTION_BYTES", 25_000)
+    assert portions() == [2, 2, 2, 1]
     monkeypatch.setattr(dispatch_module, "PORTION_BYTES", 5)
-    assert [len(portion) for portion in portions_of(parked)] == [1] * 7
+    assert portions() == [1] * 7

@@ -268,12 +268,22 @@ class TestToThePeer:
         second.deliver(MESSAGE, 0)
         assert first.data_to_send()[0] is second.data_to_send()[0]
 
-    def test_a_large_payload_is_not_copied(self) -> None:
-        server, message = connected_server(V311), OutgoingMessage("a", bytes(50_000))
-        server.deliver(message, 1)
-        head, tail = server.data_to_send()
-        assert tail is message.payload
-        assert read_all([head, tail], V311) == [Publish("a", bytes(50_000), 1, packet_id=1)]
+    @pytest.mark.parametrize("version", [V311, V5])
+    @pytest.mark.parametrize("qos", [0, 1])
+    def test_a_large_message_is_not_copied(self, version, qos) -> None:
+        properties = Properties(user_properties=(("name", "v" * 5_000),), message_expiry_interval=9)
+        message, large = OutgoingMessage("a", bytes(50_000), properties), []
+        for identifier in (1, 2):
+            server = connected_server(version)
+            server.deliver(message, qos, subscription_ids=(identifier,))
+            chunks = server.data_to_send()
+            large.append([id(one) for one in chunks if len(one) > 20])
+            assert chunks[-1] is message.payload
+            [packet] = read_all(chunks, version)
+            assert (packet.topic, packet.payload, packet.qos) == ("a", message.payload, qos)
+            if version is V5:
+                assert packet.properties == properties.changed(subscription_identifiers=(identifier,))
+        assert large[0] == large[1]
 
     @pytest.mark.mqtt(v5="3.3.4-9 4.9.0-2")
     def test_receive_maximum_limits_deliveries_in_flight(self) -> None:

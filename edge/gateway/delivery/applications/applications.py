@@ -16,7 +16,7 @@ from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Sta
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.readers import Readers
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.sender import Sender
+from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.states import State
@@ -35,8 +35,9 @@ class Applications(Feeds[ApplicationFeed]):
         local: LocalSubscriptions[Connection],
         deduplication: DeduplicationOffsets,
         events: SessionEvents,
+        memory: DeliveryMemory,
     ) -> None:
-        super().__init__(context, local, events)
+        super().__init__(context, local, events, memory)
         config = context.config
         self._topics = config.topics
         self._deduplication = deduplication
@@ -77,7 +78,7 @@ class Applications(Feeds[ApplicationFeed]):
     def attach(self, connection: Connection, start: Start) -> None:
         """Start delivering, just before CONNACK."""
         topic = self._topics.application(connection.client_id)
-        sender = Sender(connection, topic, self._counters, partial(self._local.counting, connection))
+        sender = self._sender(connection, topic)
         hold = partial(self._readers.hold, topic)
         requeuing = self._requeuing(connection, lambda messages: feed.declined(messages))
         feed: ApplicationFeed = ApplicationFeed(
@@ -89,6 +90,8 @@ class Applications(Feeds[ApplicationFeed]):
             self._deduplication.see,
             self._reporting,
             hold,
+            partial(self._readers.rewind, topic),
+            self._memory.read_ahead,
             requeuing,
         )
         self._feeds[connection] = feed

@@ -15,10 +15,13 @@ from contracts import probe_record
 from contracts.application_progress import Progress
 from contracts.integration_session import IN_FLIGHT_BYTES, KEEP_CODE
 from contracts.persisted_record import Message
+from contracts.read_ahead import ReadAheadBudget
 from contracts.routed_record import decode_route
 from contracts.shared_record import is_of_dispatcher
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
+from edge.gateway.delivery.large_writes import claim_for
+from edge.gateway.delivery.read_ahead import ReadAhead
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
@@ -68,6 +71,8 @@ class ApplicationFeed:
         see: Callable[[int, int], None],
         reporting: ProgressReporter,
         hold: Callable[[bool], None],
+        rewind: Callable[[int], None],
+        budget: ReadAheadBudget[ReadAhead],
         requeuing: Requeuing | None = None,
     ) -> None:
         """Prepare to deliver.
@@ -81,6 +86,8 @@ class ApplicationFeed:
             see: Receives each source partition and offset, so that later subscriptions start after them.
             reporting: Receives the progress.
             hold: Pauses (True) or resumes reading.
+            rewind: Resumes reading from an earlier offset.
+            budget: The node's.
             requeuing: Takes the messages of share groups that the client has left, and calls `declined`.
         """
         self.client_id = sender.client_id
@@ -94,8 +101,13 @@ class ApplicationFeed:
         self._hold = hold
         self._loop = asyncio.get_running_loop()
         self._releases = deque(self.reading.received_offsets)
-        self._unsent: deque[Message] = deque()
-        self._bytes = 0
+        self._rewind = rewind
+        self._ahead = ReadAhead(budget, bounds.bytes, self._read_again)
+        self._unsent = self._ahead.messages
+        self._evicted: deque[int] = deque()
+        """The offsets of the messages after `_unsent` that `reading` has already classified."""
+        self._is_skipping = False
+        """Whether it ignores records until it rewinds."""
         self._in_flight: dict[int, int] = {}
         """The sizes, by offset."""
         self._in_flight_bytes = 0
@@ -108,7 +120,7 @@ class ApplicationFeed:
         self._timer: asyncio.TimerHandle | None = None
         self._is_held = False
         self._is_over = False
-        self._requeuing = requeuing
+        self._requeuing = self._ahead.requeuing = requeuing
         if requeuing is not None:
             requeuing.sent = self._sent_before
             requeuing.uncertain_end = start.replay_end if start.sent is None else 0
@@ -120,7 +132,11 @@ class ApplicationFeed:
 
     @property
     def _next_offset(self) -> int:
-        return self._unsent[0].offset if self._unsent else max(self.reading.position, self._read_end)
+        return self._unsent[0].offset if self._unsent else self._next_unread
+
+    @property
+    def _next_unread(self) -> int:
+        return self._evicted[0] if self._evicted else max(self.reading.position, self._read_end)
 
     @property
     def _can_requeue(self) -> bool:
@@ -135,9 +151,13 @@ class ApplicationFeed:
 
     def take(self, record: KafkaMessage) -> None:
         """Queue the next record; call `pump` after the batch."""
-        if self._is_over:
+        ahead = self._ahead
+        if ahead.size > ahead.window and ahead.window < self._bounds.bytes:
+            self._is_skipping = True  # the node is short of memory, and a fetch brings megabytes
+        if self._is_over or self._is_skipping:
             return
         _, offset = position_of(record)
+        was_evicted = bool(self._evicted) and self._take_evicted(offset)
         headers = record_headers(record)
         if probe_record.is_answer(headers):
             self.reading.skip(offset)  # one of the router's progress markers
@@ -159,8 +179,8 @@ class ApplicationFeed:
             self._see(route.partition, route.offset)
         tracer = self._sender.connection.tracer
         repeats = self.reading.repeated
-        if self.reading.take(offset, route) is RecordKind.NEW:
-            if tracer is not None:
+        if was_evicted or self.reading.take(offset, route) is RecordKind.NEW:
+            if tracer is not None and not was_evicted:
                 tracer.queued(record, self.client_id)
             value = record.value() or b""
             message = Message(
@@ -174,16 +194,33 @@ class ApplicationFeed:
                 headers,
                 record.timestamp()[1] if self._sender.sends_positions else 0,
             )
-            if self._unknown and offset < self._replay_end:
+            if self._unknown and offset < self._replay_end and not was_evicted:
                 self._unknown -= 1
                 self._sent_before.add(offset)
             self._unsent.append(message)
-            self._bytes += message.content_bytes
+            ahead.size += message.memory_bytes
         self._counters.repeated_records += self.reading.repeated - repeats
 
     def reached(self, end: int) -> None:
         """The topic has been read to its end, which may follow transaction markers."""
-        self._read_end = end
+        if not self._is_skipping:
+            self._read_end = end
+            self._take_evicted(end)
+
+    def _take_evicted(self, offset: int) -> bool:
+        """Whether an offset is that of the next evicted message. Retention has deleted any earlier ones."""
+        while self._evicted and self._evicted[0] <= offset:
+            if (evicted := self._evicted.popleft()) == offset:
+                return True
+            self._counters.dropped_retention += 1
+            self._done(evicted)
+        return False
+
+    def _read_again(self, messages: list[Message]) -> None:
+        self._evicted.extendleft(one.offset for one in reversed(messages))
+        self._is_skipping = True
+        self._balance()
+        self._loop.call_soon(self.pump)
 
     # to the client
 
@@ -200,21 +237,27 @@ class ApplicationFeed:
             self._requeuing.sweep(self._unsent)
         while self._releases and self._sender.can_send(self._releases[0]):
             self._sender.release(self._releases.popleft())
+        self._sender.release_written()
+        queued = len(self._unsent)
         while self._unsent and not self._releases and self._may_send(self._unsent[0].offset):
+            size = self._unsent[0].memory_bytes
+            if not self._sender.can_write(claim_for(self._unsent[0], size)):
+                self._refund(self._unsent[0].offset)
+                break
             message = self._unsent.popleft()
-            size = message.content_bytes
-            self._bytes -= size
+            self._ahead.size -= size
             dup = message.offset in self._sent_before
             is_uncertain = self._is_guessed and message.offset < self._replay_end
             if self._sender.send(
-                message, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
+                message, size, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
             ):
-                self._in_flight[message.offset] = size
-                self._in_flight_bytes += size
+                self._in_flight[message.offset] = content = message.content_bytes
+                self._in_flight_bytes += content
             else:
                 self._done(message.offset)
-                if message.offset < self._replay_end:
-                    self._pace.refund()
+                self._refund(message.offset)
+        if not self._ahead.is_suspended or (self._in_flight_bytes < IN_FLIGHT_BYTES and self._timer is None):
+            self._ahead.pumped(self._sender, has_sent=len(self._unsent) < queued)
         self._sender.connection.changed()
         self._balance()
 
@@ -223,7 +266,7 @@ class ApplicationFeed:
         if self._is_over:
             return
         for message in messages:
-            self._bytes -= message.content_bytes
+            self._ahead.size -= message.memory_bytes
             self.reading.done(message.offset)
         self._reporting.gather(self)
         self.pump()
@@ -240,6 +283,10 @@ class ApplicationFeed:
             self._timer = self._loop.call_later(wait, self._pace_elapsed)
         return not wait
 
+    def _refund(self, offset: int) -> None:
+        if offset < self._replay_end:
+            self._pace.refund()
+
     def _pace_elapsed(self) -> None:
         self._timer = None
         self.pump()
@@ -248,8 +295,12 @@ class ApplicationFeed:
         """Pause reading when the queue is full, and resume when it is half empty."""
         share = 0.5 if self._is_held else 1.0
         count = len(self._unsent) + self._being_requeued
-        is_full = count >= share * self._bounds.messages or self._bytes > share * self._bounds.bytes
-        if is_full is not self._is_held:
+        is_full = count >= share * self._bounds.messages or self._ahead.size > share * self._ahead.window
+        is_full |= self._ahead.is_suspended
+        if self._is_skipping and not is_full:
+            self._is_skipping = self._is_held = False
+            self._rewind(self._next_unread)
+        elif is_full is not self._is_held:
             self._is_held = is_full
             self._hold(is_full)
 
@@ -258,6 +309,7 @@ class ApplicationFeed:
     def end(self) -> list[int]:
         """Stop. Returns the unacknowledged offsets that this or an earlier connection has sent."""
         self._is_over = True
+        self._ahead.close()
         if self._timer:
             self._timer.cancel()
         # Records that may have been sent earlier, but have not been read again yet.

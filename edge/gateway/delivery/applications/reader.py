@@ -80,6 +80,13 @@ class Reader:
         elif self._consumer is not None:
             self._consumer.change(Change.PAUSE, TopicPartition(topic, 0))
 
+    def rewind(self, topic: str, offset: int) -> None:
+        """Resume a topic from an earlier offset; records that were already polled are dropped."""
+        taker = self._entries[topic].taker
+        self.hold(topic, False)
+        self.end(topic)
+        self.begin(topic, offset, taker)
+
     def end(self, topic: str) -> None:
         """Stop reading a topic."""
         del self._entries[topic]

@@ -13,8 +13,6 @@ TOPICS_PER_READER = 500
 _FETCH_WAIT_MS, _LONGEST_FETCH_WAIT_MS = 100, 1_000
 """Reader n waits n times the first value, which bounds the node's rate of idle fetches."""
 _SETTINGS = {
-    "queued.min.messages": 5_000,  # these two are for all of a reader's topics
-    "queued.max.messages.kbytes": 8_192,
     "enable.partition.eof": True,  # shows the reader that an empty topic is being fetched
 }
 
@@ -50,6 +48,10 @@ class Readers:
         """Pause or resume a topic."""
         if (reader := self._by_topic.get(topic)) is not None:
             reader.hold(topic, is_held)
+
+    def rewind(self, topic: str, offset: int) -> None:
+        """Resume a topic from an earlier offset."""
+        self._by_topic[topic].rewind(topic, offset)
 
     def end(self, topic: str) -> None:
         """Stop reading a topic."""

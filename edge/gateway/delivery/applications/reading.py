@@ -16,6 +16,7 @@ from enum import Enum, auto
 from contracts.application_progress import Progress, offsets_of, ranges_of, unfinished
 from contracts.persisted_log import Repeats
 from contracts.routed_record import Route
+from contracts.shared_record import is_group
 
 _NO_CLIENT = ""  # a topic has one client, so deduplication needs no client id
 
@@ -47,8 +48,8 @@ class Reading:
         self._received = set(progress.received)
         self._done = set(offsets_of(progress.acked))
         self._is_kept = unfinished(Progress(0, returned=progress.returned)) if progress.returned else None
-        self._window: deque[tuple[int, Route]] = deque()
-        """The messages read since the floor, without duplicates."""
+        self._window: deque[tuple[int, int, int, str]] = deque()
+        """The messages read since the floor, without duplicates: the offset, the source position, and any group."""
 
     @property
     def floor(self) -> int:
@@ -76,7 +77,8 @@ class Reading:
             self.repeated += 1
             return RecordKind.NOTHING
         if not self.is_keeping:
-            self._window.append((offset, route))
+            group = route.filter if is_group(route.filter) else ""
+            self._window.append((offset, route.partition, route.offset, group))
         if offset in self._done:
             self._advance()
             return RecordKind.NOTHING
@@ -110,7 +112,7 @@ class Reading:
     def _advance(self) -> None:
         window = self._window
         while window and window[0][0] in self._done:
-            offset, route = window.popleft()
+            offset, source, source_offset, group = window.popleft()
             self._done.discard(offset)
-            self._behind.is_repeat(route.partition, route.offset, _NO_CLIENT, route.filter)
+            self._behind.is_repeat(source, source_offset, _NO_CLIENT, group)
             self._deduplication = None

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 
-from contracts.client_offsets import advance_offsets
+from pyroaring import BitMap64
+
+from contracts.client_offsets import advance_offsets, rewind_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery, Resume
 from contracts.persisted_record import Message
+from contracts.read_ahead import ReadAheadBudget
+from edge.gateway.delivery.read_ahead import ReadAhead
 
 WINDOW_MESSAGES, WINDOW_BYTES = 2_000, 4 << 20
 """Enough to cover a slow round trip, and little enough that one backlog does not monopolize the downlink."""
@@ -22,17 +27,26 @@ class Buffer:
         max_messages: int,
         max_bytes: int,
         in_flight: int,
+        budget: ReadAheadBudget[ReadAhead],
+        evicted: Callable[[], None],
         sent: tuple[int, ...] | None = (),
     ) -> None:
         """The forwarder queues up to `max_messages` and `max_bytes`; `in_flight` is the MQTT window.
 
-        `sent` is as in `Attach`, or None if it is unknown.
+        `evicted` must attach it again. `sent` is as in `Attach`, or None if it is unknown.
         """
         self._sent = sent
         self.client_id, self.attachment = client_id, attachment
-        self.unsent: deque[Message] = deque()
+        self._max_bytes = self._full_window = max(min(max_bytes, WINDOW_BYTES), 1)
+        self.ahead = ReadAhead(budget, self._full_window, self._rewind)
+        self.unsent = self.ahead.messages
+        self._evicted = evicted
+        self._declined: BitMap64 | None = None
+        """They come again after an eviction, and are ignored then."""
+        self._in_flight_bytes = 0
+        """As of the last eviction. The credit covers that much besides what it reads ahead."""
         self.sizes: dict[int, int] = {}
-        """The payload size of every unacknowledged message, by offset."""
+        """The `memory_bytes` of every unacknowledged message, by offset."""
         self.last_offset = -1
         self.backlog: BacklogSummary | None = None
         """As of the first load; later ones may lack this connection's acknowledgements. Its offsets advance."""
@@ -46,7 +60,6 @@ class Buffer:
         self._next_offset, self._is_current = 0, False
         self._limits = max_messages, max_bytes
         self._max_messages = max(min(max_messages, WINDOW_MESSAGES), in_flight)
-        self._max_bytes = max(min(max_bytes, WINDOW_BYTES), 1)
         self._bytes = self._freed_messages = self._freed_bytes = 0
 
     def attach(self, complete: int) -> tuple[Attach, Credit]:
@@ -56,11 +69,14 @@ class Buffer:
             sent, most_unknown = (), 0
             if self._is_current:
                 self._next_offset = max(self._next_offset, self.last_offset + 1, backlog.end, complete)
-            resume = Resume(self._next_offset, backlog.end, backlog.deduplication)
+            offsets = backlog.offsets if self._next_offset < backlog.end else b""
+            resume = Resume(self._next_offset, backlog.end, backlog.deduplication, offsets)
         self._is_current = False
         self._freed_messages = self._freed_bytes = 0
         return (
-            Attach(self.client_id, self.attachment, resume, *self._limits, sent, most_unknown),
+            Attach(
+                self.client_id, self.attachment, resume, *self._limits, sent, most_unknown, counts_memory=True
+            ),
             Credit(self.client_id, self._max_messages - len(self.sizes), self._max_bytes - self._bytes),
         )
 
@@ -79,13 +95,25 @@ class Buffer:
             self.releases.extend(sorted(received - self._received))
             self._received = received
         while self.unsent and self.unsent[0].offset < delivery.cleared:
+            self.ahead.size -= self.sizes[self.unsent[0].offset]
             self.free(self.unsent.popleft().offset)
         for message, _ in delivery.messages:
             advance_offsets(self.backlog.deduplication, message)
-            self.unsent.append(message)
             self.last_offset = message.offset
-            self.sizes[message.offset] = size = len(message.value)
+            self.sizes[message.offset] = size = message.memory_bytes
             self._bytes += size
+            if self._declined is not None and message.offset in self._declined:
+                self.free(message.offset)
+            else:
+                self.unsent.append(message)
+                self.ahead.size += size
+
+    def decline(self, offset: int) -> None:
+        """A message that has left `unsent` returns to its share group."""
+        self._declined = self._declined or BitMap64()
+        self._declined.add(offset)
+        self.ahead.size -= self.sizes.get(offset, 0)
+        self.free(offset)
 
     def free(self, offset: int) -> None:
         """A message will never be sent again."""
@@ -96,11 +124,33 @@ class Buffer:
 
     def credit(self) -> Credit | None:
         """The freed room, once it is a quarter of the window or delivery would otherwise stop."""
-        messages, size = self._freed_messages, self._freed_bytes
-        if 4 * messages < self._max_messages and 4 * size < self._max_bytes:
+        growth = self._grow() if self._max_bytes < self._full_window else 0
+        messages, size = self._freed_messages, self._freed_bytes + growth
+        if not self._max_bytes:
+            return None
+        if not growth and 4 * messages < self._max_messages and 4 * size < self._max_bytes:
             if self.unsent or not messages:
                 return None
             if len(self.sizes) + messages < self._max_messages and self._bytes + size < self._max_bytes:
                 return None
         self._freed_messages = self._freed_bytes = 0
         return Credit(self.client_id, messages, size)
+
+    def _grow(self) -> int:
+        """After an eviction, follow the window of `ahead`. Returns the bytes that this adds."""
+        before = self._max_bytes
+        if not self.ahead.is_suspended:
+            self._max_bytes = min(self._in_flight_bytes + self.ahead.window, self._full_window)
+        return self._max_bytes - before
+
+    def _rewind(self, messages: list[Message]) -> None:
+        """Go back to the state before it took its last messages, without any credit."""
+        for message in reversed(messages):
+            self._bytes -= self.sizes.pop(message.offset)
+            if self.backlog is not None and message.offset >= self.backlog.end:
+                rewind_offsets(self.backlog.deduplication, message)
+        self.complete = self._next_offset = messages[0].offset
+        self.last_offset = self._next_offset - 1
+        self._is_current = False
+        self._in_flight_bytes, self._max_bytes = self._bytes, 0
+        self._evicted()

@@ -16,7 +16,7 @@ from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.sender import Sender
+from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.matching.local import LocalSubscriptions
 
 _CONFIRMATION_TIMEOUT = 2.0  # seconds; without a forwarder, a client can still publish and receive QoS 0
@@ -31,8 +31,9 @@ class Devices(Feeds[Feed]):
         local: LocalSubscriptions[Connection],
         streams: Streams,
         events: SessionEvents,
+        memory: DeliveryMemory,
     ) -> None:
-        super().__init__(context, local, events)
+        super().__init__(context, local, events, memory)
         self._streams = streams
         self._topic = context.config.topics.persisted
         self._limits = context.config.max_queued, context.config.max_queued_bytes
@@ -45,7 +46,13 @@ class Devices(Feeds[Feed]):
         """Request the messages of a client that has been granted its session. See `Buffer` for the offsets."""
         window = connection.core.limits.maximum_in_flight
         buffer = self._buffers[connection] = Buffer(
-            connection.client_id, next(self._attachments), *self._limits, window, sent_at_qos_2
+            connection.client_id,
+            next(self._attachments),
+            *self._limits,
+            window,
+            self._memory.read_ahead,
+            partial(self._evicted, connection),
+            sent_at_qos_2,
         )
         self._streams.attach(buffer, partial(self._changed, connection))
 
@@ -68,7 +75,7 @@ class Devices(Feeds[Feed]):
         """Start delivering. `sent` has the offsets that earlier connections sent, or is None if they are unknown."""
         buffer = self._buffers[connection]
         requeuing = self._requeuing(connection, partial(self._declined, connection, buffer))
-        sender = Sender(connection, self._topic, self._counters, partial(self._local.counting, connection))
+        sender = self._sender(connection, self._topic)
         feed = Feed(sender, buffer, self._acknowledgements, self._streams.replenish, sent, requeuing)
         self._feeds[connection] = feed
         connection.feed, handle = feed, connection.handle
@@ -86,11 +93,17 @@ class Devices(Feeds[Feed]):
         if feed is not None and connection.handle is not None:
             connection.handle.is_sent_partial = feed.is_sent_partial
         self._acknowledgements.when_settled(connection.client_id, settled)
-        return feed.unacknowledged() if feed else None
+        sent = feed.unacknowledged() if feed else None
+        if buffer:
+            buffer.ahead.close()
+        return sent
+
+    def _evicted(self, connection: Connection) -> None:
+        self._streams.reattach(self._buffers[connection], next(self._attachments))
 
     def _declined(self, connection: Connection, buffer: Buffer, messages: Sequence[Message]) -> None:
         for message in messages:
-            buffer.free(message.offset)
+            buffer.decline(message.offset)
         self.pump(connection)
 
     def _changed(self, connection: Connection) -> None:

@@ -1,6 +1,7 @@
 """Sends one DEVICE's messages in log order.
 
-Nothing is queued in the MQTT core: a message stays in the buffer until the window has room and its packet id is free.
+Nothing is queued in the MQTT core: a message stays in the buffer until the window and the socket have room, and its
+packet id is free.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from itertools import islice
 
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
+from edge.gateway.delivery.large_writes import claim_for
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
@@ -36,7 +38,7 @@ class Feed:
         self._maybe_sent = sender.window if sent is None else 0
         self._is_sent_unknown = sent is None
         self._releases = buffer.releases
-        self._requeuing = requeuing
+        self._requeuing = buffer.ahead.requeuing = requeuing
         if requeuing is not None:
             requeuing.sent, requeuing.uncertain_end = self._sent_before, math.inf if sent is None else 0
 
@@ -55,16 +57,23 @@ class Feed:
             requeuing.sweep(unsent)
         while self._releases and sender.can_send(self._releases[0]):
             self._release(self._releases.popleft())
+        sender.release_written()
+        ahead, queued = self._buffer.ahead, len(unsent)
         while unsent and not self._releases and sender.can_send(unsent[0].offset):
+            size = self._buffer.sizes[unsent[0].offset]
+            if not sender.can_write(claim_for(unsent[0], size)):
+                break
             message = unsent.popleft()
+            ahead.size -= size
             dup = was_sent = message.offset in self._sent_before
             is_uncertain = self._is_sent_unknown and message.offset <= backlog.last_offset
             if is_uncertain and self._maybe_sent:
                 self._maybe_sent -= 1
                 dup = True
-            if not sender.send(message, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
+            if not sender.send(message, size, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
                 self._buffer.free(message.offset)
                 self._acknowledgements.discarded(self._connection, message.offset)
+        ahead.pumped(sender, has_sent=len(unsent) < queued)
         self._replenish(self._buffer)
         self._connection.changed()
 
@@ -102,7 +111,7 @@ class Feed:
             self._buffer.free(offset)
             durable = self._sender.completion(event.packet_id, self.pump)
             self._acknowledgements.acked(self._connection, offset, durable)
-            if self._buffer.unsent or self._releases:
+            if self._buffer.unsent or self._releases or self._buffer.ahead.is_suspended:
                 self.pump()
             else:
                 self._replenish(self._buffer)

@@ -37,7 +37,9 @@ class Stream:
         """Request a client's messages."""
         self.buffers[buffer.attachment] = buffer
         if buffer.backlog is not None:
-            self._characters += _OFFSET_CHARACTERS * len(buffer.backlog.deduplication)
+            self._characters += (
+                _OFFSET_CHARACTERS * len(buffer.backlog.deduplication) + len(buffer.backlog.offsets) // 4
+            )
         for command in buffer.attach(self.complete):
             self.send(command)
 

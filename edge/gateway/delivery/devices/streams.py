@@ -49,6 +49,13 @@ class Streams:
         if self._partitions:
             self._stream_of(buffer).detach(buffer)
 
+    def reattach(self, buffer: Buffer, attachment: int) -> None:
+        """Continue before its evicted messages, under a new number: pages for the old one may be on their way."""
+        stream = self._stream_of(buffer)
+        del stream.buffers[buffer.attachment]
+        buffer.attachment = attachment
+        stream.attach(buffer)
+
     def replenish(self, buffer: Buffer) -> None:
         """Give the forwarder more credit, if that is due."""
         if (credit := buffer.credit()) is not None:
@@ -101,6 +108,7 @@ class Streams:
                 self._see(delivery.backlog.deduplication)
             buffer.take(delivery, page.position)
             self._listeners[buffer]()
+            buffer.ahead.charge()  # also before its CONNACK
         stream.complete = page.complete
 
     def _see(self, sources: dict[int, int]) -> None:

@@ -10,16 +10,15 @@ from functools import partial
 from itertools import islice
 
 from contracts.link.retained import RetainedCopy
-from contracts.publish_record import NO_PROPERTIES, PublishRecord
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
-from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.order import Decision, Kind
 from edge.gateway.subscriptions.retained.reading import Paging, Reading
 from edge.gateway.subscriptions.retained.successors import Successors
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
+from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.states import State
 from telemetry.counters import Counters
 
@@ -85,12 +84,12 @@ class Copies:
                 self._readings.popleft().close()
                 self._connection.changed()  # its packets may be waiting for this read
                 continue
-            copy = reading.peek()
-            if copy is None or not self._send(reading, copy):
+            found = reading.peek()
+            if found is None or not self._send(reading, *found):
                 break
             reading.advance()
             sent += 1
-            size += len(copy.payload)
+            size += found[1].size
             if sent >= _BATCH or size >= _BATCH_BYTES:
                 self._is_scheduled = True
                 self._connection.changed()  # flush first, so that the next batch sees the socket's back-pressure
@@ -102,7 +101,7 @@ class Copies:
         self._is_scheduled = self._awaits_downlink = False
         self.pump()
 
-    def _send(self, reading: Reading, copy: RetainedCopy) -> bool:
+    def _send(self, reading: Reading, copy: RetainedCopy, message: OutgoingMessage) -> bool:
         """Send or skip a copy; False if it has to wait."""
         connection, lookup = self._connection, reading.lookups[copy.index]
         subscription = self._local.holders(lookup.filter).get(connection)
@@ -145,19 +144,18 @@ class Copies:
             if not connection.outflow.is_open:
                 return False
             connection.outflow.passed()
-        send, held = partial(self._deliver, subscription, copy, qos), connection.held_messages
+        send, held = partial(self._deliver, subscription, message, qos), connection.held_messages
         if ((held and held.hold_copy(copy.topic, copy.offset, send)) or send()) and kind is Kind.NEW:
             self._order.sent(connection, copy.topic, *position)
         return True
 
-    def _deliver(self, subscription: Subscription, copy: RetainedCopy, qos: int) -> bool:
+    def _deliver(self, subscription: Subscription, message: OutgoingMessage, qos: int) -> bool:
         identifier = subscription.subscription_id
-        record = PublishRecord(copy.topic, copy.payload, properties=copy.properties or NO_PROPERTIES)
         now = self._loop.time()
         try:
             # A copy has RETAIN=1 regardless of Retain As Published [MQTT-3.3.1-8] of 3.1.1.
             outcome = self._connection.core.deliver(
-                outgoing_message(record, now),
+                message,
                 qos,
                 True,
                 () if identifier is None else (identifier,),  # [MQTT-3.3.4-3]
@@ -165,7 +163,7 @@ class Copies:
             )
         except LocalProtocolError as error:
             self._counters.poison_records += 1
-            log.warning("Skipping the retained message of %r: %s", copy.topic[:80], error)
+            log.warning("Skipping the retained message of %r: %s", message.topic[:80], error)
             return False
         if outcome not in (DeliveryOutcome.SENT, DeliveryOutcome.QUEUED):
             count_dropped(self._counters, outcome)

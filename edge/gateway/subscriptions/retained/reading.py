@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import count
+from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 from pyroaring import BitMap64
@@ -21,8 +23,11 @@ from contracts.link.retained import (
     RetainedPage,
     Snapshot,
 )
+from contracts.publish_record import NO_PROPERTIES, PublishRecord
 from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.subscriptions.retained.order import Kind, LiveOrder
+from edge.mqtt.message import SHARED_BYTES, OutgoingMessage
 
 _SHARED_BYTES = (
     2 << 20
@@ -77,11 +82,22 @@ class Paging:
         self.link, self.order = link, order
         self.read_ids = count()
         self.open_reads = 0
+        self._large: WeakValueDictionary[tuple[str, int, int], OutgoingMessage] = WeakValueDictionary()
 
     @property
     def page_bytes(self) -> int:
         """The size for the next page."""
         return min(max(_SHARED_BYTES // self.open_reads, _MIN_PAGE_BYTES), MAX_PAGE_BYTES)
+
+    def unpack(self, copy: RetainedCopy) -> tuple[RetainedCopy, OutgoingMessage]:
+        """A copy and its message. All subscribers share a large one, and their copies lose their content (I24)."""
+        record = PublishRecord(copy.topic, copy.payload, properties=copy.properties or NO_PROPERTIES)
+        message = outgoing_message(record, asyncio.get_running_loop().time())
+        if message.size < SHARED_BYTES:
+            return copy, message
+        known = self._large.setdefault((copy.topic, copy.partition, copy.offset), message)
+        message = known if known.payload == message.payload else message
+        return replace(copy, topic=message.topic, payload=b"", properties=None), message
 
 
 class Reading:
@@ -113,7 +129,7 @@ class Reading:
         self.queued_end = 0
         """As in `RetainedPage`."""
         self._paging, self._query, self._on_page = paging, query, on_page
-        self._copies: deque[tuple[RetainedCopy, object]] = deque()
+        self._copies: deque[tuple[tuple[RetainedCopy, OutgoingMessage], object]] = deque()
         self._last_page_length = self._consumed = 0
         self._has_more = self._is_asking = True
         # A restart repeats the current filter in another order, so its received offsets are kept, by partition.
@@ -138,8 +154,8 @@ class Reading:
             return Kind.MISSED
         return Kind.AGAIN if lookup.created_at is None else Kind.NEW
 
-    def peek(self) -> RetainedCopy | None:
-        """The next copy, if it has arrived."""
+    def peek(self) -> tuple[RetainedCopy, OutgoingMessage] | None:
+        """The next copy and its message, if it has arrived."""
         return self._copies[0][0] if self._copies else None
 
     def advance(self) -> None:
@@ -178,7 +194,10 @@ class Reading:
         order.resize(page.retained_count)
         is_whole = self.snapshot is None and not page.has_more
         copies = page.copies if is_whole else [copy for copy in page.copies if self._record(copy)]
-        self._copies.extend((copy, order.pin(self.lookups[copy.index].filter, copy.topic)) for copy in copies)
+        self._copies.extend(
+            (self._paging.unpack(copy), order.pin(self.lookups[copy.index].filter, copy.topic))
+            for copy in copies
+        )
         self._last_page_length = len(copies)
         self.queued_end = max(self.queued_end, page.queued_end)
         self.snapshot, self._has_more, self._is_asking = page.snapshot, page.has_more, False

@@ -1,6 +1,6 @@
 """Persistent members leave and return in seeded orders, with real owners and dispatchers that stall, fail and move."""
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from concurrent.futures import Future
 from contextlib import closing
 from itertools import count
@@ -163,9 +163,12 @@ class Members(World):
         self.kind, self.numbers, self.connections, self.lost = kind, count(), {}, []
         self.reads, self.qos_weights = deque(), [1, self.random.choice([0, 0.1, 1])]
         self.sent, self.acknowledged = set(), Counter()
-        self.context.partitions, self.context.topic_cache = Counter(), SimpleNamespace(problem=lambda _: None)
+        self.context.partitions, self.context.topic_cache = (
+            defaultdict(lambda: 1),
+            SimpleNamespace(problem=lambda _: None),
+        )
         vars(self.context.config).update(
-            app_removal_delay=3_600, sessions_limit=0, applications_limit=0, presence=False
+            app_removal_delay=3_600, sessions_limit=0, applications_limit=0, wills_max_bytes=0, presence=False
         )
         self.owners = Group(self, TOPICS.session_requests, self._new_owner)
         self._shared = GroupPartition(0, source_of("topic", "g", 0), group=GROUP)
@@ -318,12 +321,13 @@ def store(limit, tmp_path):
         yield store
 
 
-@pytest.mark.parametrize(("kind", "limit"), [(DEVICE, None), (DEVICE, 2), (APPLICATION, None)])
+@pytest.mark.parametrize(("kind", "limit"), [(DEVICE, None), (DEVICE, 2), (DEVICE, 50), (APPLICATION, None)])
 @pytest.mark.parametrize("seed", range(50, 70))
 def test_unsent_messages_reach_another_member_once(seed, kind, store, monkeypatch):
     monkeypatch.setattr("coordinator.sessions.returns.reader.PORTION", 3)
     monkeypatch.setattr("edge.gateway.delivery.requeuing.MOST_DECLINED", 5)
     monkeypatch.setattr("contracts.application_progress.MOST_LISTED", seed % 3 * 4)
+    monkeypatch.setattr("coordinator.forwarding.backlogs.PAGE_BYTES", [1, 3_000, 1 << 20][seed % 3])
     has_faults = bool(seed % 2)
     world = Members(seed, kind, has_faults, store)
     world.run(400)

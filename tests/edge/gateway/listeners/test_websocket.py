@@ -12,13 +12,13 @@ from websockets.exceptions import ConnectionClosed
 from websockets.frames import Frame, Opcode
 from websockets.typing import Subprotocol
 
+from edge.gateway.connections.unsent import WRITE_BYTES
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Disconnect, Publish, Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
 from tests.edge.gateway.listeners.fake_gateway import (
     MESSAGE_BYTES,
-    UNSENT_BYTES,
     FakeGateway,
     make_slow,
     open_door,
@@ -269,9 +269,9 @@ async def test_a_client_is_marked_slow_until_it_reads(fake_gateway: FakeGateway)
     await within(fake_gateway.published.get())
     assert unsent(connection) <= waiting
     writer.transport.resume_reading()  # type: ignore[attr-defined]
-    came, longest, pongs = await frames_until_pong(reader)
+    came, longest, pongs = await read_frames(reader, sent)
     assert pongs == [b"0999"]
-    assert longest == UNSENT_BYTES
+    assert longest == WRITE_BYTES
     assert came.count(bytes(100_000)) == sent
     assert [came.find(b"%08d" % number) for number in range(sent)] == sorted(
         came.find(b"%08d" % number) for number in range(sent)
@@ -279,18 +279,20 @@ async def test_a_client_is_marked_slow_until_it_reads(fake_gateway: FakeGateway)
     writer.close()
 
 
-async def frames_until_pong(reader: asyncio.StreamReader) -> tuple[bytes, int, list[bytes]]:
-    """The bytes of binary frames up to the first pong, the longest frame's length, and the pong."""
-    came, longest = b"", 0
-    while True:
+async def read_frames(reader: asyncio.StreamReader, messages) -> tuple[bytes, int, list[bytes]]:
+    """The bytes of binary frames until these messages and a pong have come, the longest frame, and the pongs."""
+    came, longest, pongs = b"", 0, []
+    while not pongs or came.count(bytes(100_000)) < messages:
         first, length = await within(reader.readexactly(2))
         if length >= 126:
             length = int.from_bytes(await within(reader.readexactly(2 if length == 126 else 8)))
         payload = await within(reader.readexactly(length))
         if first & 15 == Opcode.PONG:
-            return came, longest, [payload]
-        came += payload
-        longest = max(longest, length)
+            pongs.append(payload)
+        else:
+            came += payload
+            longest = max(longest, length)
+    return came, longest, pongs
 
 
 async def test_paused_reading_leaves_data_in_the_socket(fake_gateway: FakeGateway) -> None:

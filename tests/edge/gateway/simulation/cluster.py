@@ -127,6 +127,8 @@ class ApplicationTopics:
     def hold(self, topic, is_held):
         raise AssertionError(f"no run fills the queue of {topic}: {is_held}")
 
+    rewind = hold
+
 
 class Cluster:
     loses_connections = False

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import random
 from collections.abc import Callable, Collection
 from typing import Any, cast
 
+import pytest
 from confluent_kafka import Message as KafkaMessage
 
 from contracts import probe_record
@@ -13,6 +15,7 @@ from contracts.application_progress import Progress
 from contracts.link.port import FENCED, Done, Result
 from contracts.persisted_record import packet_id
 from contracts.publish_record import MessageProperties
+from contracts.read_ahead import RESERVED_BYTES
 from contracts.session_event import ApplicationProgress, SessionEvent
 from contracts.shared_record import SOURCES
 from edge.gateway.connections.connection import Connection
@@ -20,6 +23,7 @@ from edge.gateway.delivery.applications import feed as feeds
 from edge.gateway.delivery.applications import progress_reporter
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
+from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.matching.local import Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
@@ -54,7 +58,7 @@ class Setting:
 
     def __init__(
         self, progress: Progress | None = None, sent: Collection[int] | None = (), replay_end: int = 0,
-        receive_maximum: int = 10, bounds: Bounds | None = None,
+        receive_maximum: int = 10, bounds: Bounds | None = None, memory=None,
     ) -> None:  # fmt: skip
         self.client = FakeConnection(receive_maximum=receive_maximum)
         self.counters = Counters()
@@ -62,12 +66,14 @@ class Setting:
         self.told: list[tuple[Progress, Done | None]] = []
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
+        self.rewound = []
+        memory = memory or DeliveryMemory(1 << 30, self.counters)
         connection = cast(Connection, self.client)
         self.progress_reporter = ProgressReporter(self._notify)
         self.feed = ApplicationFeed(
-            Sender(connection, "app", self.counters, self.client.find), "connection",
-            Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 10_000), self.counters,
-            self.deduplication.see, self.progress_reporter, self.held.append,
+            Sender(connection, "app", self.counters, self.client.find, memory.writes), "connection",
+            Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
+            self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,
         )  # fmt: skip
 
     def _notify(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:
@@ -279,8 +285,8 @@ async def test_a_slow_client_pauses_reading() -> None:  # I10
 
 
 async def test_large_messages_pause_reading() -> None:
-    here = Setting(receive_maximum=1, bounds=Bounds(1_000, 9))
-    here.take(*range(100, 104))
+    here = Setting(receive_maximum=1, bounds=Bounds(1_000, 9_000))
+    here.take(*range(100, 104), publisher="p" * 1_800)
     assert here.held == []
     here.take(104)
     assert here.held == [True]
@@ -345,3 +351,29 @@ async def test_the_backlog_counts_as_sent_once_the_markers_at_its_end_are_read()
     assert here.feed.progress() == 3
     here.feed.reached(4)
     assert (here.feed.progress(), here.feed.progress(5)) == (None, 4)
+
+
+@pytest.mark.parametrize("seed", range(4))
+async def test_slow_applications_share_a_budget_and_get_everything_once_in_order(seed):
+    chance, memory = random.Random(seed), DeliveryMemory(400_000, Counters())
+    sources = [at - 3 * (at % 5 == 4) for at in range(120)]  # every fifth is the router's repeat
+    positions = {Setting(receive_maximum=window, memory=memory): 0 for window in [1, 10] * 4}
+    received, rewinds = {one: [] for one in positions}, 0
+    for _ in range(1_500):
+        here = chance.choice(list(positions))
+        if here.rewound:
+            positions[here], rewinds = here.rewound[-1], rewinds + 1
+            here.rewound.clear()
+        fetched = range(positions[here], min(positions[here] + chance.randrange(12), len(sources)))
+        positions[here] = fetched.stop
+        here.take(*fetched, source=sources.__getitem__, publisher="p" * 2_000)
+        sizes = sorted(sum(one.memory_bytes for one in each.feed._unsent) for each in positions)
+        assert sum(sizes[:-1]) < 100_000 + 8 * RESERVED_BYTES
+        sent = here.sent()
+        received[here] += sent
+        here.answer(*(PubAck(packet_id(offset)) for offset, _ in sent))
+    assert rewinds
+    for here in positions:
+        assert received[here] == [(at, False) for at in range(120) if at % 5 != 4]
+        assert here.feed.end() == []
+    assert memory.read_ahead.total == 0

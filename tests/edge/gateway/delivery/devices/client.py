@@ -26,7 +26,9 @@ class FakeConnection:
     """A feed's view of a connection; the test controls the client side."""
 
     tracer = handle = history = last_sent = held_messages = None
-    is_fenced = False
+    feed = None
+    is_fenced = is_congested = fills_socket = False
+    drains = 0
     id = "connection"
 
     def __init__(
@@ -46,6 +48,16 @@ class FakeConnection:
     def changed(self) -> None:
         """There may be something to send."""
         self.has_changed.set()
+
+    def write_output(self):
+        self.is_congested = self.fills_socket
+
+    def drain_socket(self):
+        self.is_congested, self.drains = False, self.drains + 1
+        self.feed.pump()
+
+    def disconnect(self, reason):
+        self.core.disconnect(reason)
 
     def find(self, topic: str | None, filter: str) -> Mapping[str, Subscription]:
         """The subscription options that apply to a message."""

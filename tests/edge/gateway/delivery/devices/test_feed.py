@@ -12,6 +12,7 @@ from contracts.persisted_record import Message, packet_id
 from contracts.publish_record import MessageProperties
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
+from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
@@ -49,8 +50,9 @@ class Setting:
         self.client = client or FakeConnection(receive_maximum=receive_maximum)
         self.log = FakeAcknowledgements()
         self.counters = Counters()
-        self.buffer = Buffer("c", 0, 100, 10_000, 10)
-        self.sender = Sender(self.client, "log", self.counters, self.client.find)
+        memory = DeliveryMemory(1 << 30, self.counters)
+        self.buffer = Buffer("c", 0, 100, 10_000, 10, memory.read_ahead, list)
+        self.sender = Sender(self.client, "log", self.counters, self.client.find, memory.writes)
         self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, ())
 
     def load(self, messages, received=(), sent=(), last_offset=None):

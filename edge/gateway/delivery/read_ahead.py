@@ -1,0 +1,77 @@
+"""The messages that a persistent session's feed has got and not sent, within the node's budget (I24). No I/O."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+
+from contracts.persisted_record import Message
+from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget
+from edge.gateway.delivery.large_writes import Claim, LargeWrites, claim_for
+from edge.gateway.delivery.requeuing import Requeuing
+from edge.gateway.delivery.sender import Sender
+from telemetry.counters import Counters
+
+
+class ReadAhead:
+    """After an eviction, its feed reads again only when the first message can be sent, and then half as far."""
+
+    def __init__(
+        self, budget: ReadAheadBudget[ReadAhead], max_bytes: int, evicted: Callable[[list[Message]], None]
+    ) -> None:
+        self.messages: deque[Message] = deque()
+        self.size = 0
+        """Their `memory_bytes`, which the feed keeps up to date."""
+        self.window = max_bytes
+        """How many bytes the feed should read ahead."""
+        self.requeuing: Requeuing | None = None
+        self._budget = budget
+        self._max_bytes = max_bytes
+        self._evicted = evicted
+        self._first_evicted: tuple[int, Claim | None] | None = None
+
+    @property
+    def is_suspended(self) -> bool:
+        """Whether the feed should read nothing."""
+        return self._first_evicted is not None
+
+    def charge(self) -> None:
+        """Report its size, which may evict others."""
+        self._budget.charge(self, self.size)
+
+    def pumped(self, sender: Sender, *, has_sent: bool) -> None:
+        """The feed has sent all that it can."""
+        if self._first_evicted is not None:
+            offset, claim = self._first_evicted
+            if sender.can_send(offset) and sender.can_write(claim):
+                self._first_evicted = None
+        elif self.window < self._max_bytes and has_sent and not self.messages and sender.has_room:
+            self.window = min(2 * self.window, self._max_bytes)
+        self.charge()
+
+    def evict(self) -> None:
+        """Free its messages, unless some are being declined: those may return to their place among them."""
+        if not self.messages or (self.requeuing is not None and self.requeuing.pending):
+            return
+        messages = list(self.messages)
+        self._first_evicted = messages[0].offset, claim_for(messages[0], messages[0].memory_bytes)
+        self.window = min(max(min(self.size, self.window) // 2, RESERVED_BYTES), self._max_bytes)
+        self.messages.clear()
+        self.size = 0
+        if self.requeuing is not None:
+            self.requeuing.unsubscribed()  # it may, before they are back
+        self._evicted(messages)
+
+    def close(self) -> None:
+        """Its connection has ended."""
+        self.messages.clear()
+        self.size = 0
+        self.charge()
+
+
+class DeliveryMemory:
+    """An edge's part of `SLUICEMQ_DELIVERY_BUFFER_BYTES`. The last quarter is its forwarder's."""
+
+    def __init__(self, max_bytes: int, counters: Counters) -> None:
+        self.read_ahead = ReadAheadBudget[ReadAhead](max_bytes // 4)
+        self.writes = LargeWrites(max_bytes // 2, counters)
