@@ -25,7 +25,6 @@ sql = "SELECT substring(topic, 6) AS topic, payload, user_properties FROM messag
 """
 PATIENCE = 300
 GROWTH_MIB = 300
-NODES = ("gw1", "gw2")
 _LEVELS, _LONGEST_TEXT = 8, 60_000
 
 
@@ -56,8 +55,12 @@ def peak_mib(pid):
     return peak
 
 
+def peaks_mib(stack):
+    return {one.node: peak_mib(stack.pid(one.node)) for one in stack.mqtt}
+
+
 def restarted(stack):
-    return [name for name in (*NODES, "kafka", "router", "sink") if stack.restarts(name)]
+    return [name for name in stack.supervisor.names if stack.restarts(name)]
 
 
 async def connect(address, name, on_message=lambda _: None, expiry=0, will=None):

@@ -10,7 +10,7 @@ import uvloop
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.load.connections import allow_files
 from stores import open_store
-from tests.sizes.load import GROWTH_MIB, NODES, Load, Run, peak_mib, restarted
+from tests.sizes.load import GROWTH_MIB, Load, Run, peaks_mib, restarted
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_200)]
 
@@ -36,10 +36,10 @@ def default_stack(folder, store=None):
 
 
 def check(stack, *loads):
-    at_start = {node: peak_mib(stack.pid(node)) for node in NODES}
+    at_start = peaks_mib(stack)
     for load in loads:
         uvloop.run(StoredRun(stack, load, stack.mqtt).check())
-        growth = {node: peak_mib(stack.pid(node)) - at_start[node] for node in NODES}
+        growth = {node: peak - at_start[node] for node, peak in peaks_mib(stack).items()}
         print(f"{load}: grown by {growth} MiB")  # noqa: T201
         assert restarted(stack) == []
         assert max(growth.values()) <= GROWTH_MIB

@@ -9,7 +9,7 @@ import uvloop
 
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.load.connections import allow_files
-from tests.sizes.load import GROWTH_MIB, HOOKS, KINDS, NODES, Load, Run, peak_mib, restarted
+from tests.sizes.load import GROWTH_MIB, HOOKS, KINDS, Load, Run, peaks_mib, restarted
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -86,7 +86,7 @@ def small_stack(tmp_path_factory):
         },
     )
     with embedded_stack(options) as stack:
-        yield stack, {node: peak_mib(stack.pid(node)) for node in NODES}
+        yield stack, peaks_mib(stack)
     shutil.rmtree(folder)  # tens of gigabytes
 
 
@@ -95,7 +95,7 @@ def test_a_pair_of_limits(small_stack, case):
     stack, at_start = small_stack
     run = Run(stack, load_of(*case), [stack.mqtt[CASES.index(case) % 2]])
     uvloop.run(run.check())
-    growth = {node: peak_mib(stack.pid(node)) - at_start[node] for node in NODES}
+    growth = {node: peak - at_start[node] for node, peak in peaks_mib(stack).items()}
     print(f"{'-'.join(case)}: grown by {growth} MiB; the bystander waited up to {run.longest_wait:.1f} s")  # noqa: T201
     assert restarted(stack) == []
     assert max(growth.values()) <= GROWTH_MIB
