@@ -26,6 +26,7 @@ from coordinator.shares.applications.service import ApplicationShares
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.clock_watch import ClockWatch
 from telemetry.announcements import announce
+from telemetry.background import watched
 
 _HEAD_START = 10.0  # the most seconds that background loads wait for sessions and shares
 
@@ -129,7 +130,7 @@ class Coordinator:
         self.publishing.start()
         self.forwarding.start()
         await self.sessions.start()
-        self._shutdown.callback(asyncio.create_task(self._start_in_background()).cancel)
+        self._shutdown.callback(watched(asyncio.create_task(self._start_in_background())).cancel)
 
     def report(self) -> None:
         """Begin to probe the router and to report the status."""

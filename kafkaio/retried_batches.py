@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
 from sluicemq.kafka.timeouts import Backoff
+from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +31,7 @@ class RetriedBatches(Generic[Item]):
         Args:
             work: Processes one batch.
             is_wanted: Filters the items before each attempt.
-            failures: The exceptions that cause a retry.
+            failures: The exceptions of an outage. After any other, the items are retried one by one.
             what: What is being read, for the log; `%d` is the number of items.
             most: The largest batch; None for no limit.
         """
@@ -46,7 +47,7 @@ class RetriedBatches(Generic[Item]):
         """Queue an item."""
         self._waiting.append(item)
         if self._task is None or self._task.done():
-            self._task = asyncio.get_running_loop().create_task(self._run())
+            self._task = watched(asyncio.get_running_loop().create_task(self._run()))
 
     def stop(self) -> None:
         """Cancel the current batch."""
@@ -54,14 +55,21 @@ class RetriedBatches(Generic[Item]):
             self._task.cancel()
 
     async def _run(self) -> None:
-        backoff = Backoff()
+        backoff, alone = Backoff(), 0
         while self._waiting:
-            batch = [item for item in self._waiting[: self._most] if self._is_wanted(item)]
-            del self._waiting[: self._most]
+            most, alone = (1, alone - 1) if alone else (self._most, 0)
+            batch = [item for item in self._waiting[:most] if self._is_wanted(item)]
+            del self._waiting[:most]
             try:
                 await self._work(batch)
-                backoff.reset()
             except self._failures as error:
                 log.warning(f"Cannot read {self._what}; retrying: %s", len(batch), error)
-                self._waiting += batch
-                await asyncio.sleep(backoff.pause())
+            except Exception as error:  # one client's data must not end the node, or fail the others
+                message = f"Cannot read {self._what}; retrying" % len(batch)
+                asyncio.get_running_loop().call_exception_handler({"message": message, "exception": error})
+                alone = len(self._waiting) + len(batch)
+            else:
+                backoff.reset()
+                continue
+            self._waiting += batch
+            await asyncio.sleep(backoff.pause())

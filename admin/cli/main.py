@@ -13,6 +13,7 @@ from admin.cli.console import notify, out
 from admin.errors import AdminError, UsageError
 from configuration.errors import ConfigurationError
 from sluicemq.kafka.errors import KafkaConfigError, KafkaIOError
+from telemetry.background import exiting_on_failure
 
 app = typer.Typer(
     name="sluicemq",
@@ -42,6 +43,7 @@ def options(
     """Declare the global options."""
 
 
+@exiting_on_failure("command")
 def main() -> None:
     """Run the command; exit with 0, 1 (failure) or 2 (usage error)."""
     try:

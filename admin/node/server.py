@@ -5,14 +5,11 @@ from __future__ import annotations
 import asyncio
 import gc
 import logging
-import os
 import resource
 import signal
 import sys
-import threading
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
-from typing import NoReturn
 
 import uvloop
 
@@ -24,6 +21,7 @@ from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.remote_edge import RemoteEdge, create_edge
 from edge.gateway.sessions.drain import Drain
 from edge.gateway.settings.config import GatewayConfig
+from telemetry.background import crash, exiting_on_failure
 from telemetry.node.indicators import Indicators
 from telemetry.node.observed import Observed
 
@@ -33,19 +31,16 @@ NodeConfig = GatewayConfig | CoordinatorConfig
 _MACOS_OPEN_MAX = 10_240  # macOS reports an unlimited hard limit, but rejects it as the soft one
 
 
+@exiting_on_failure("node")
 def run(config: NodeConfig) -> None:
-    """Run a node until SIGTERM or SIGINT. A dead thread or producer ends the process with status 1.
+    """Run a node until SIGTERM or SIGINT. A dead thread, task or producer ends the process with status 1.
 
     Raises:
         GatewayError, CoordinatorError, KafkaIOError: It cannot start; the message says what to change.
         OSError: An address is unavailable.
     """
     _raise_file_limit()
-    previous, threading.excepthook = threading.excepthook, lambda died: _crash(died.exc_value)
-    try:
-        uvloop.run(serve(config))
-    finally:
-        threading.excepthook = previous
+    uvloop.run(serve(config))
 
 
 def _raise_file_limit() -> None:
@@ -54,15 +49,6 @@ def _raise_file_limit() -> None:
     wanted = _MACOS_OPEN_MAX if hard == resource.RLIM_INFINITY else hard
     if 0 <= soft < wanted:
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-
-
-def _crash(error: BaseException | None) -> NoReturn:
-    """Exit at once, for the supervisor to restart the node (I16).
-
-    An orderly stop would wait for the component that has failed. The cluster recovers as it does after `kill -9`.
-    """
-    log.critical("The node exits after a fatal error; restart it: %s", error, exc_info=error)
-    os._exit(1)
 
 
 async def serve(config: NodeConfig) -> None:
@@ -97,7 +83,7 @@ async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack, drains:
 
     def on_fatal(error: Exception) -> None:
         if task is None or not isinstance(error, LeaseExpiredError):
-            _crash(error)
+            crash("node", error)
         log.warning("%s; disconnecting all clients and joining again", error)
         task.cancel()
 

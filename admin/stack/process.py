@@ -7,6 +7,7 @@ import signal
 import subprocess
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
@@ -90,7 +91,7 @@ class ChildProcess:
 
     def _read(self) -> None:
         assert self._process.stdout is not None  # noqa: S101  (PIPE was asked for)
-        log: BinaryIO = self._log.open("ab")
+        log: BinaryIO = self._log.open("ab", buffering=0)
         try:
             with self._process.stdout as output:
                 for line in output:
@@ -100,10 +101,10 @@ class ChildProcess:
             log.close()
 
     def _append(self, log: BinaryIO, line: bytes) -> BinaryIO:
-        log.write(line)
-        log.flush()
-        if log.tell() < MAX_LOG_BYTES:
-            return log
-        log.close()
-        self._log.replace(self._log.with_name(self._log.name + ".1"))
-        return self._log.open("ab")
+        with suppress(OSError):  # a full disk costs lines of the log, and must not end the stack
+            log.write(line)
+            if log.tell() >= MAX_LOG_BYTES:
+                self._log.replace(self._log.with_name(self._log.name + ".1"))
+                full, log = log, self._log.open("ab", buffering=0)
+                full.close()
+        return log

@@ -13,6 +13,7 @@ from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
 from sluicemq.kafka.errors import KafkaIOError
+from telemetry.background import watched
 from telemetry.counters import Counters
 
 _BATCH = 500  # topics in one request
@@ -44,7 +45,7 @@ class ApplicationTopics:
     def _enqueue(self, _peer: Peer, query: OpenApplicationTopic, answer: Answer) -> None:
         self._waiting.append((query, answer))
         if self._task is None or self._task.done():
-            self._task = asyncio.create_task(self._answer())
+            self._task = watched(asyncio.create_task(self._answer()))
 
     async def _answer(self) -> None:
         while self._waiting:

@@ -12,6 +12,8 @@ from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
+from sluicemq.kafka.errors import KafkaIOError
+from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
@@ -43,7 +45,7 @@ class CatchUp:
         """Read for an attachment until it follows the cursor, is full or is closed."""
         self._behind.add(attachment)
         if self._task is None or self._task.done():
-            self._task = asyncio.create_task(self._run())
+            self._task = watched(asyncio.create_task(self._run()))
 
     def stop(self) -> None:
         """Cancel all reads."""
@@ -60,7 +62,7 @@ class CatchUp:
             positions = [one.read_from for one in self._behind]
             try:
                 await self._read(max(positions) if is_newest else min(positions))
-            except KafkaException as error:
+            except (KafkaException, KafkaIOError) as error:
                 log.warning("Cannot read the log for %d clients; retrying: %s", len(positions), error)
                 await asyncio.sleep(_RETRY)
 

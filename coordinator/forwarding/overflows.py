@@ -15,8 +15,10 @@ from contracts.persisted_record import EventKind, encode_event, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
 from sluicemq.formats.headers import Headers
+from sluicemq.kafka.errors import KafkaIOError
 from stores.errors import StoreUnavailableError
 from stores.port import Store
+from telemetry.background import watched
 
 INTERVAL = 3.0
 """Seconds between looks at the store. In this time a client's last acknowledgements reach the log."""
@@ -50,7 +52,7 @@ class Overflows:
         """Look at the store if that is due."""
         if now >= self._due_at and (self._task is None or self._task.done()):
             self._due_at = now + INTERVAL
-            self._task = asyncio.create_task(self._look())
+            self._task = watched(asyncio.create_task(self._look()))
 
     def stop(self) -> None:
         """Cancel the current look."""
@@ -76,7 +78,8 @@ class Overflows:
         self._append(encode_key(client_id), *encode_event(kind, value))
 
     async def _look(self) -> None:
-        with suppress(StoreUnavailableError, KafkaException):  # outages have their own health checks
+        # Outages have their own health checks.
+        with suppress(StoreUnavailableError, KafkaException, KafkaIOError):
             stored = await asyncio.to_thread(self._store.overflows, self._partition)
             earlier, self._unclaimed = self._unclaimed, {}
             self._with_shares = {name: count for name, count in self._with_shares.items() if name in stored}

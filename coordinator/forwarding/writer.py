@@ -17,6 +17,7 @@ from kafkaio import Kafka, KafkaError, KafkaException, Producer
 from kafkaio.clients import new_best_effort_producer
 from kafkaio.connection_watch import ConnectionWatch
 from kafkaio.destinations import Destinations
+from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
@@ -109,6 +110,6 @@ class BestEffortWriter:
                 "Cannot write to %s; persistent messages wait in the log: %s", topic.name, error.str()
             )
         if self._repair is None or self._repair.done():
-            self._repair = self._loop.run_in_executor(None, self._destinations.unavailable, [topic])
+            self._repair = watched(self._loop.run_in_executor(None, self._destinations.unavailable, [topic]))
         if failed is not None:
             failed()

@@ -15,6 +15,7 @@ from contracts.record_sizes import record_bytes
 from coordinator.publishing.node_transactions import NodeTransactions, Record, Results
 from coordinator.publishing.records import Prepared
 from kafkaio.groups.stalls import Stalls
+from telemetry.background import watched
 from telemetry.health import Failure
 
 _BATCH, _BATCH_BYTES = 1_000, 4 << 20  # keep a transaction well within its timeout
@@ -48,7 +49,7 @@ class FencedWriter:
 
     def start(self) -> None:
         """Connect in the background."""
-        self._task = asyncio.create_task(self._run())
+        self._task = watched(asyncio.create_task(self._run()))
 
     async def stop(self) -> None:
         """Finish the current transaction. Queued writes get no result."""

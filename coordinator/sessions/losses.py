@@ -23,6 +23,8 @@ from coordinator.sessions.ownership import MOST_EFFECTS, Ownership, Process
 from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from kafkaio.transactions import fencing_producer
+from sluicemq.kafka.errors import KafkaIOError
+from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
@@ -81,7 +83,7 @@ class NodeFences:
                 loss.is_fencing = True
                 due.setdefault(loss.process, {})[loss.partition] = loss
         for (node, _), by_partition in due.items():
-            self._threads.submit(self._fence, node, by_partition)
+            watched(self._threads.submit(self._fence, node, by_partition))
 
     def close(self) -> None:
         """Wait for the running fences."""
@@ -93,7 +95,7 @@ class NodeFences:
             ends = Offsets(self._kafka, committed=False).ends(self._topics.session_requests, losses)
             for partition, end in ends.items():
                 losses[partition].end = end
-        except KafkaException as error:
+        except (KafkaException, KafkaIOError) as error:
             log.warning("Cannot fence gateway %s; retrying: %s", node, error)
         finally:
             for loss in losses.values():

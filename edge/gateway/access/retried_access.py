@@ -19,6 +19,7 @@ from edge.gateway.threads import to_daemon_thread
 from edge.mqtt.events import AuthReceived, ConnectReceived
 from edge.mqtt.reason_codes import ReasonCode
 from identity.errors import DatabaseUnavailableError, IdentityError
+from telemetry.background import watched
 from telemetry.counters import Counters
 from telemetry.health import Check, Failure
 
@@ -72,6 +73,7 @@ class RetriedAccess:
             self._opening.result()
         elif self._error is not None and not isinstance(self._error, DatabaseUnavailableError):
             raise self._error
+        watched(self._opening)
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Authenticate a client, or reject it while the database is unavailable."""

@@ -29,6 +29,7 @@ from edge.gateway.threads import to_daemon_thread
 from kafkaio.role_topics import create_edge_topics
 from sluicemq.kafka.errors import KafkaIOError, KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
+from telemetry.background import watched
 from telemetry.counters import Counters
 from telemetry.health import Failure
 from telemetry.node.event_loop import Periodic
@@ -101,7 +102,7 @@ class SpoolingEdge:
         self._shutdown.push_async_callback(self.edge.stop)
         address = await self.edge.listen()
         self._starting_until = time.monotonic() + _STALLED
-        self._task = asyncio.create_task(self._run())
+        self._task = watched(asyncio.create_task(self._run()))
         self._shutdown.callback(self._cancel)
         watch.start()
         return address
@@ -205,7 +206,7 @@ class SpoolingEdge:
             self._uplink.close()
         if not self._task.cancelling():  # otherwise the edge is stopping
             self._cancel()
-            self._task = asyncio.create_task(self._run())
+            self._task = watched(asyncio.create_task(self._run()))
 
     def _cancel(self) -> None:
         self._task.cancel()

@@ -11,6 +11,7 @@ from contextlib import suppress
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.mqtt.states import State
+from telemetry.background import watched
 from telemetry.health import Failure
 
 log = logging.getLogger(__name__)
@@ -41,7 +42,7 @@ class Drain:
         if self._task is not None:
             self._task.cancel()
         self._emptied.clear()
-        self._task = asyncio.create_task(self._run()) if rate else None
+        self._task = watched(asyncio.create_task(self._run())) if rate else None
         self._failure = (self._failure or Failure("the node is draining", time.time())) if rate else None
 
     def failure(self) -> Failure | None:

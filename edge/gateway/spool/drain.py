@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contracts.link.envelope import SpoolPosition
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.spool import Spool
+from telemetry.background import watched
 
 Send = Callable[[SpoolPosition, Batch], None]
 """Appends a batch to the uplink; see `contracts.link.spooled` for the position."""
@@ -66,7 +67,7 @@ class Drain:
         self._window = Window()
         self._in_flight: deque[tuple[Batch, float]] = deque()
         self._progressed = asyncio.Event()
-        self._task = asyncio.create_task(self._run())
+        self._task = watched(asyncio.create_task(self._run()))
 
     def committed(self, position: SpoolPosition) -> None:
         """The cluster has everything up to this message."""

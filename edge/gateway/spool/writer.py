@@ -17,6 +17,7 @@ from contracts.wall_clock import uptime_ms
 from edge.gateway.spool.backlog import SpoolBacklog
 from edge.gateway.spool.batches import Batch, encode_message, join_messages
 from edge.gateway.spool.errors import SpoolWriteError
+from telemetry.background import watched
 from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
@@ -57,7 +58,7 @@ class SpoolWriter:
         self._log_throttle, self._is_logged = LogThrottle(_LOG_INTERVAL), False
         self._wanted = asyncio.Event()
         self._is_closing = False
-        self._task = asyncio.create_task(self._run())
+        self._task = watched(asyncio.create_task(self._run()))
 
     def add(self, message: InboundMessage, done: Done) -> None:
         """Append a message, and call back after fsync."""

@@ -21,6 +21,7 @@ from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.link.replies import ask
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.writer import PendingWrites
+from telemetry.background import watched
 
 _QUERIES = 8  # in flight, so that checking leaves bandwidth for messages
 
@@ -91,7 +92,7 @@ class SubscriptionChecker:
     def _restart(self, _: CoordinatorChanged) -> None:
         self.stop()
         self._link.ask(DescribeCluster(), self._described)
-        self._checking = asyncio.create_task(self._check_all())
+        self._checking = watched(asyncio.create_task(self._check_all()))
 
     def _described(self, cluster: ClusterInfo) -> None:
         self.can_compare = cluster.compares_subscriptions

@@ -26,6 +26,7 @@ from edge.mqtt import packets
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive, parse_exclusive
+from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
@@ -64,7 +65,7 @@ class Exclusive:
 
     def claim_again(self, connection: Connection, filter: str) -> None:
         """Renew a held claim. If another client has the filter by now, revoke it and disconnect."""
-        task = asyncio.create_task(self._claim_again(connection, filter))
+        task = watched(asyncio.create_task(self._claim_again(connection, filter)))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 

@@ -16,6 +16,7 @@ from typing import Any, Protocol
 from kafkaio import Kafka, KafkaError, Message, TopicPartition
 from kafkaio.batches import Batch, offset_of
 from kafkaio.reader import Change, LogReader
+from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
@@ -134,7 +135,7 @@ class Reader:
 
     def _disconnect(self) -> None:
         if self._consumer is not None:
-            closing = self._loop.run_in_executor(None, self._consumer.stop)
+            closing = watched(self._loop.run_in_executor(None, self._consumer.stop))
             self._closing.add(closing)
             closing.add_done_callback(self._closing.discard)
         self._consumer = None

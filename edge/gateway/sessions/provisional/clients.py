@@ -32,6 +32,7 @@ from edge.mqtt.inflight import Session
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.formats.topics import DELAYED_PREFIX
+from telemetry.background import watched
 
 _FINAL_ACKS = 1.0  # seconds that a disconnect waits for the spool, so that the client need not resend
 _POLL = 0.02  # seconds
@@ -89,7 +90,7 @@ class SpoolingClients:
 
     async def close(self, seconds: float) -> None:
         """Disconnect all clients. Offline, nothing can be reported; the lease's expiry releases the sessions."""
-        closing = asyncio.create_task(self._clients.close(seconds))
+        closing = watched(asyncio.create_task(self._clients.close(seconds)))
         while not (await asyncio.wait([closing], timeout=_POLL))[0]:
             if not self.is_online and all(one.core.state is State.CLOSED for one in self._registry):
                 closing.cancel()
