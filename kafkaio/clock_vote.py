@@ -2,16 +2,20 @@
 
 A clock is given as the time of this machine's uptime 0. Two brokers outvote any other clock, because a node may share
 its machine with one broker. A single broker can confirm a clock, but never replaces it.
+
+A confirmed clock is then adjusted to the brokers'. Nodes order a client's CONNECTs by their clocks, for which those
+must agree more closely than the tolerance (`coordinator.sessions.late_events`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from statistics import median_low
 
 from kafkaio.broker_clocks import Reading
 
 CLOSE_MS = 1_000
-"""A clock this near is used as it is. It is less than the tolerance, so that one at the limit does not alternate."""
+"""A machine's clock this near is preferred to the one in use."""
 TOLERANCE_MS = 5_000
 """Clocks that differ by less agree."""
 
@@ -35,5 +39,11 @@ def confirmed_clock(machine_ms: int, used_ms: int, readings: Sequence[Reading], 
     ]
     for at_ms, tolerance_ms, votes in candidates:
         if sum(abs(one.ahead_of(at_ms)) <= tolerance_ms for one in readings) >= votes:
-            return at_ms
+            return at_ms + _adjustment_ms(at_ms, readings)
     return None
+
+
+def _adjustment_ms(at_ms: int, readings: Sequence[Reading]) -> int:
+    """The median of the brokers' differences. Between two brokers, the clock itself is the third vote."""
+    differences = [one.ahead_of(at_ms) for one in readings]
+    return median_low(differences if len(differences) % 2 else [*differences, 0])

@@ -10,7 +10,8 @@ from coordinator.sessions.effects import Effect, Subscribe
 from sluicemq.formats.topics import is_exclusive
 
 LATE_MS = 2_000
-"""A younger CONNECT is ordered by the log alone, so clock skew below this rejects no client."""
+"""A younger CONNECT is ordered by the log alone, so clock skew below this rejects no client. Nodes adjust their
+time to Kafka's (`kafkaio.clock_vote`), which keeps the skew far below it."""
 
 
 def is_superseded(connect: ConnectRequested, session: SessionRecord, now_ms: int) -> bool:

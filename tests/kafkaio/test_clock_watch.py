@@ -54,7 +54,7 @@ def outcome(watch):
 @pytest.mark.parametrize(
     ("machine", "brokers", "expected"),
     [
-        pytest.param(3, (0, 0, 0), (3, []), id="within the tolerance"),
+        pytest.param(3, (0, 0, 0), (0, []), id="within the tolerance"),
         pytest.param(YEAR, (0, 0, 0), (0, ["machine"]), id="ahead"),
         pytest.param(-YEAR, (0, None, 0), (0, ["machine"]), id="behind, with a broker down"),
         pytest.param(0, (YEAR, 0, 0), (0, ["broker 0"]), id="a wrong broker"),

@@ -1,12 +1,15 @@
 """Events that a node delivers after it was cut off."""
 
 from dataclasses import replace
+from itertools import product
 
 import pytest
 
 from contracts.session_event import DEVICE, ConnectionEnded, ConnectRequested, Rejected
 from coordinator.sessions.effects import Answer
 from coordinator.sessions.ownership import Ownership
+from kafkaio.broker_clocks import Reading
+from kafkaio.clock_vote import TOLERANCE_MS, confirmed_clock
 
 
 def connect(node, at_ms, **fields):
@@ -50,3 +53,15 @@ def test_other_connects_take_over(holder, newcomer, now_ms):
     ownership = after(holder)
     ownership.apply("id", newcomer, now_ms)
     assert ownership.session("id").pending == newcomer
+
+
+@pytest.mark.parametrize("brokers", [(0,), (0, 0), (0, 0, 0), (-4_000, 0, 0), (0, 0, 60_000)])
+def test_no_tolerated_clock_rejects_a_moving_client_or_admits_a_late_connect(brokers):
+    readings = [Reading(broker, ahead - 20, ahead + 200) for broker, ahead in enumerate(brokers)]
+    machines = range(-TOLERANCE_MS, TOLERANCE_MS + 1, 1_000)
+    clocks = {confirmed_clock(ms, ms, readings, len(brokers)) for ms in machines}
+    for first, second, owner in product(clocks, repeat=3):
+        for sent_at, takes_over in ((20_100, True), (17_000, False)):
+            ownership, newcomer = after(connect("gw1", 20_000 + first)), connect("gw2", sent_at + second)
+            ownership.apply("id", newcomer, 20_500 + owner)
+            assert (ownership.session("id").pending == newcomer) is takes_over
