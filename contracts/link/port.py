@@ -25,7 +25,7 @@ class Log(StrEnum):
     SUBSCRIPTIONS = "subscription"
     ACKNOWLEDGEMENTS = "acknowledgement"
     DISCARDS = "discard"
-    """`acked` events for messages that the edge dropped. Always fenced: another connection may want those."""
+    """Events for messages that the edge dropped. Always fenced: another connection may want those."""
     RETURNED_SHARES = "returned"
     COMMAND_ANSWERS = "command-answer"
     STATES = "state"

@@ -225,17 +225,20 @@ class Connection(Wire):
         self._write_delivery(delivery, head, tail, dup=dup)
         return _SENT
 
-    def resume_release(self, packet_id: int, outgoing: OutgoingMessage) -> None:
+    def resume_release(self, packet_id: int, outgoing: OutgoingMessage, *, is_recorded: bool = True) -> None:
         """Resend PUBREL for a QoS 2 delivery that got its PUBREC on an earlier connection.
+
+        Unless the application has recorded that, PUBREL waits for ``release_delivery``.
 
         Raises:
             LocalProtocolError: ``can_deliver_as`` is false.
         """
         if not self.can_deliver_as(packet_id):
             raise LocalProtocolError(f"packet identifier {packet_id} cannot be used now")
-        delivery = Delivery(outgoing, 2, is_logged=True, is_received=True, is_released=True)
+        delivery = Delivery(outgoing, 2, is_logged=True, is_received=True, is_released=is_recorded)
         self._outbound.begin_as(delivery, packet_id)
-        self._send(PubRel(packet_id))
+        if is_recorded:
+            self._send(PubRel(packet_id))
 
     def release_delivery(self, packet_id: int) -> None:
         """Send PUBREL once the application has recorded the PUBREC. Does nothing on a closed connection."""

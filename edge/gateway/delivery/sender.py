@@ -30,6 +30,7 @@ from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import QOS
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
@@ -78,6 +79,8 @@ class Sender:
         self.sends_positions = connection.handle is not None and connection.handle.is_integration
         self._is_waiting = False
         self._uncertain_sent = 0
+        self._may_be_open = False
+        """Whether an earlier connection may have sent the latest message, at its own QoS."""
         self._loop = asyncio.get_running_loop()
 
     @property
@@ -122,6 +125,18 @@ class Sender:
         self.reserved.add(packet_id)
         return partial(self._send_pubrel, packet_id)
 
+    def abandonment(self, message: Message) -> Callable[[], None] | None:
+        """Call it when `send` has dropped a message. Returns None unless its QoS 2 exchange may be open.
+
+        Without a PUBREL, the client would ignore the next message with that packet id (I5). So log the message as
+        received, and then call the result, as after `reception`.
+        """
+        if not (self._may_be_open and (QOS, b"2") in message.headers and self.can_send(message.offset)):
+            return None
+        number, placeholder = self.id_of(message.offset), OutgoingMessage(_UNKNOWN, tag=message.offset)
+        self.connection.core.resume_release(number, placeholder, is_recorded=False)
+        return self.reception(number)
+
     def _free(self, packet_id: int, pump: Callable[[], None]) -> None:
         self.reserved.discard(packet_id)
         if self._is_waiting:
@@ -144,7 +159,7 @@ class Sender:
             is_uncertain: Whether it was queued before this connection, and it is unknown what was sent then.
 
         Returns:
-            False if it was dropped, so that no acknowledgement will follow.
+            False if it was dropped, after which the feed calls `abandonment`.
         """
         if size > WRITE_BYTES:
             self._is_writing = True
@@ -181,6 +196,7 @@ class Sender:
     def _try_to_send(
         self, message: Message, dup: bool, was_sent: bool, is_uncertain: bool
     ) -> DeliveryOutcome | None:
+        self._may_be_open = was_sent or is_uncertain
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
         topic = None if is_copy(message.source_partition) else message.topic
         matching = self._find(topic, message.filter)
@@ -202,6 +218,7 @@ class Sender:
         qos = min(record.qos, subscription.qos) or (record.qos if was_sent else 0)
         if not qos:
             if not (record.qos and is_group(message.filter)):
+                self._may_be_open = False
                 return None  # the basic downlink delivers it
             qos = 1  # the dispatcher chose this path before the member lowered its QoS
         if is_uncertain and qos == 2 and self._uncertain_sent < self.window:
@@ -209,6 +226,7 @@ class Sender:
             # packet id and ignore the next message with that id.
             self._uncertain_sent += 1
             dup = True
+        self._may_be_open = dup and qos == 2
         is_behind = bool(matching) and self._newest.is_behind(
             message, matching, retain=record.retain, publisher=record.client_id
         )

@@ -254,7 +254,7 @@ class ApplicationFeed:
                 self._in_flight[message.offset] = content = message.content_bytes
                 self._in_flight_bytes += content
             else:
-                self._done(message.offset)
+                self._drop(message)
                 self._refund(message.offset)
         if not self._ahead.is_suspended or (self._in_flight_bytes < IN_FLIGHT_BYTES and self._timer is None):
             self._ahead.pumped(self._sender, has_sent=len(self._unsent) < queued)
@@ -333,10 +333,19 @@ class ApplicationFeed:
         offset = event.message.tag
         if not isinstance(offset, int):
             return
+        self._received(offset, self._sender.reception(event.packet_id))
+        self.pump()
+
+    def _received(self, offset: int, release: Callable[[], None]) -> None:
         self._leave_window(offset)
         self.reading.received(offset)
-        self._reporting.note(self, self._sender.reception(event.packet_id))
-        self.pump()
+        self._reporting.note(self, release)
+
+    def _drop(self, message: Message) -> None:
+        if (release := self._sender.abandonment(message)) is not None:
+            self._received(message.offset, release)
+        else:
+            self._done(message.offset)
 
     def _leave_window(self, offset: int) -> None:
         self._in_flight_bytes -= self._in_flight.pop(offset, 0)

@@ -30,6 +30,7 @@ class Acknowledgements:
         self._received: _Batch = {}
         self._acked: _Batch = {}
         self._discarded: _Batch = {}
+        self._abandoned: _Batch = {}
         self._is_due = False
         self._timer: asyncio.TimerHandle | None = None
         self._pending = PendingRecords()
@@ -45,6 +46,11 @@ class Acknowledgements:
     def discarded(self, connection: Connection, offset: int) -> None:
         """A message was dropped, which only the session's current connection may decide (I6)."""
         self._add(self._discarded, connection, offset, None)
+        self._flush_soon()
+
+    def abandoned(self, connection: Connection, offset: int, durable: Callable[[], None]) -> None:
+        """As `discarded`, for a message that still needs a PUBREL; `durable` is as in `received`."""
+        self._add(self._abandoned, connection, offset, durable)
         self._flush_soon()
 
     def received(self, connection: Connection, offset: int, durable: Callable[[], None]) -> None:
@@ -81,6 +87,7 @@ class Acknowledgements:
             (Log.ACKNOWLEDGEMENTS, EventKind.RECEIVED, self._received),
             (Log.ACKNOWLEDGEMENTS, EventKind.ACKED, self._acked),
             (Log.DISCARDS, EventKind.ACKED, self._discarded),
+            (Log.DISCARDS, EventKind.RECEIVED, self._abandoned),
         ):
             for connection, record in batch.items():
                 self._append(log, connection, kind, *record)

@@ -10,6 +10,7 @@ import math
 from collections.abc import Callable, Collection
 from itertools import islice
 
+from contracts.persisted_record import Message
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.large_writes import claim_for
@@ -71,8 +72,7 @@ class Feed:
                 self._maybe_sent -= 1
                 dup = True
             if not sender.send(message, size, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
-                self._buffer.free(message.offset)
-                self._acknowledgements.discarded(self._connection, message.offset)
+                self._drop(message)
         ahead.pumped(sender, has_sent=len(unsent) < queued)
         self._replenish(self._buffer)
         self._connection.changed()
@@ -120,6 +120,13 @@ class Feed:
         """Log PUBREC, then send PUBREL (I5)."""
         if isinstance(offset := event.message.tag, int):
             self._acknowledgements.received(self._connection, offset, self._sender.reception(event.packet_id))
+
+    def _drop(self, message: Message) -> None:
+        if (release := self._sender.abandonment(message)) is not None:
+            self._acknowledgements.abandoned(self._connection, message.offset, release)
+        else:
+            self._buffer.free(message.offset)
+            self._acknowledgements.discarded(self._connection, message.offset)
 
     def _release(self, offset: int) -> None:
         if self._last_sent_as.get(self._sender.id_of(offset), -1) > offset:

@@ -42,6 +42,8 @@ class FakeAcknowledgements:
         assert connection.client_id == "c"
         self.noted.append((offset, durable))
 
+    abandoned = received
+
 
 class Setting:
     """A feed and its client."""
