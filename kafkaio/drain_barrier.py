@@ -1,10 +1,10 @@
 """The drain barrier: proves, from Kafka alone, how far a router generation has written.
 
-A marker is a probe from the router or a backup. Its answer follows all that its source partition's task wrote to
-that target partition earlier. Markers are answered in every downlink, in every partition of the persisted and share
-logs, and in every application topic (in a shared one, only in the partition that the source partition maps to). Once
-all answers from all source partitions have arrived, everything before the markers is routed. The answers in downlinks
-also report the generation's table version, like those to any other probe.
+A marker is a probe from the router, a coordinator or a backup. Its answer follows all that its source partition's task
+wrote to that target partition earlier. Markers are answered in every downlink, in every partition of the persisted and
+share logs, and in every application topic (in a shared one, only in the partition that the source partition maps to).
+Once all answers from all source partitions have arrived, everything before the markers is routed. The answers in
+downlinks also report the generation's table version, like those to any other probe.
 
 No topic in use may be omitted, because Kafka's producer preserves order only within a partition. An application's
 record can still be waiting for a leader or a retry after a later answer has reached a downlink. Stopping the generation
@@ -143,6 +143,24 @@ class DrainBarrier:
         except (KafkaException, _MarkerTimeoutError):
             return False
         return True
+
+    def routed_to(self, logs: set[str], seconds: float) -> dict[int, int]:
+        """Offsets by source partition before which these logs of sessions have everything; none if all have ended.
+
+        Raises:
+            KafkaException: Kafka is unavailable.
+            TimeoutError: No generation has answered.
+        """
+        if has_applications := any(map(self._is_application, logs)):
+            logs = logs & self._targets_in_use()
+        try:
+            offsets = self._prove(logs, None, seconds) if logs else {}
+        except _MarkerTimeoutError:
+            raise TimeoutError("the router does not answer") from None
+        if has_applications:
+            self.known_until.clear()
+            self.close()
+        return offsets
 
     def is_live(self, generation: int, seconds: float) -> bool:
         """Whether a generation has caught up: as `probe`, but False if Kafka is unavailable."""

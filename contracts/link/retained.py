@@ -30,6 +30,8 @@ class RetainedFilter(msgspec.Struct, frozen=True, array_like=True):
     """The partition and offset of a new subscription in its log; None if it existed before."""
     topic: _Text | None = None
     """If set, only this one of the filter's topics is wanted."""
+    received_by: Annotated[tuple[_Text, ...], msgspec.Meta(max_length=200)] | None = ()
+    """For a persistent session's new subscription, its earlier filters that overlap this one; None if any may."""
 
 
 class RetainedCopy(msgspec.Struct, frozen=True, array_like=True):

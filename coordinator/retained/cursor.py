@@ -4,14 +4,26 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Container, Iterator, Sequence
+from enum import Enum, auto
 from itertools import chain, islice, takewhile
 
 from contracts.link.retained import ReadRetained, RetainedFilter, Snapshot
 from contracts.publish_record import NO_PROPERTIES, property_headers
 from contracts.record_sizes import record_bytes
 from contracts.retained_view import Retained, RetainedView
+from sluicemq.formats.topics import matches
 
 _AT_ONCE = 100  # messages per filter that are looked up when the read opens
+
+
+class CopyPath(Enum):
+    """How a copy reaches its client."""
+
+    PAGED = auto()
+    QUEUED = auto()
+    """Through a persistent session's log."""
+    ORDERED = auto()
+    """The same, but behind the live messages: the session already receives its topic."""
 
 
 class RetainedCursor:
@@ -21,10 +33,11 @@ class RetainedCursor:
     its turn, because its successor is delivered live.
     """
 
-    def __init__(self, view: RetainedView, query: ReadRetained, snapshot: Snapshot, *, queued: bool) -> None:
-        """`queued` selects the copies for a persistent session's log, instead of those for pages."""
-        self._query, self._snapshot, self._queued = query, snapshot, queued
-        filters = [one for one in query.filters if not queued or (query.is_persistent and one.qos)]
+    def __init__(self, view: RetainedView, query: ReadRetained, snapshot: Snapshot, path: CopyPath) -> None:
+        """Select the copies that take one path."""
+        self._view, self._query, self._snapshot, self._path = view, query, snapshot, path
+        self._skips_replaced = False
+        filters = [one for one in query.filters if path is CopyPath.PAGED or path in _log_paths(one)]
         self._walks = deque((one, _look_ahead(view.find(one.topic or one.filter))) for one in filters)
         self._head: tuple[RetainedFilter, Retained] | None = None
 
@@ -57,6 +70,12 @@ class RetainedCursor:
         if self._head is not None and self._head[0].index in indexes:
             self._head = None
 
+    def skip_replaced(self) -> None:
+        """From now on, leave out even a first match that has been replaced or deleted."""
+        self._skips_replaced = True
+        if self._head is not None and not self._selects(*self._head):
+            self._head = None
+
     def close(self) -> None:
         """Leave out everything that remains."""
         self._walks.clear()
@@ -73,8 +92,30 @@ class RetainedCursor:
             return False
         if wanted.no_local and retained.client_id == query.client_id:
             return False  # [MQTT-3.8.3-3]
-        is_queued = bool(query.is_persistent and wanted.qos and retained.qos)
-        return is_queued == self._queued and _includes(self._snapshot, *position)
+        if self._skips_replaced:
+            current = self._view.get(retained.topic)
+            if current is None or (current.partition, current.offset) != (
+                retained.partition,
+                retained.offset,
+            ):
+                return False
+        return self._path_of(wanted, retained) is self._path and _includes(self._snapshot, *position)
+
+    def _path_of(self, wanted: RetainedFilter, retained: Retained) -> CopyPath:
+        if not (self._query.is_persistent and wanted.qos and retained.qos):
+            return CopyPath.PAGED
+        if wanted.received_by and any(matches(one, retained.topic) for one in wanted.received_by):
+            return CopyPath.ORDERED
+        return _log_paths(wanted)[0]
+
+
+def _log_paths(wanted: RetainedFilter) -> tuple[CopyPath, ...]:
+    """Those that a filter's copies can take into a log. The first is for topics that no other filter matches."""
+    if not wanted.qos:
+        return ()
+    if wanted.created_at is None or wanted.received_by is None:
+        return (CopyPath.ORDERED,)
+    return (CopyPath.QUEUED, CopyPath.ORDERED) if wanted.received_by else (CopyPath.QUEUED,)
 
 
 def _look_ahead(walk: Iterator[Retained | None]) -> Iterator[Retained | None]:

@@ -36,6 +36,7 @@ class _Job:
     query: ReadRetained
     cursor: RetainedCursor
     done: Callable[[int], None]
+    is_due: Callable[[Retained], bool]
     end: int = 0
     """The offset after the last durable copy."""
     pending: int = 1
@@ -64,10 +65,19 @@ class QueuedCopies:
         self._waiting: deque[_Queue] = deque()
         """Those whose next copy waits for the other clients'."""
 
-    def add(self, query: ReadRetained, cursor: RetainedCursor, done: Callable[[int], None]) -> None:
-        """Append a cursor's copies. Once Kafka has answered for all, call back with the offset after the last."""
+    def add(
+        self,
+        query: ReadRetained,
+        cursor: RetainedCursor,
+        done: Callable[[int], None],
+        is_due: Callable[[Retained], bool] = lambda _: True,
+    ) -> None:
+        """Append a cursor's copies, and stop before the first that is not due.
+
+        Once Kafka has answered for all, call back with the offset after the last.
+        """
         queue = self._queues.setdefault(query.client_id, _Queue(deque()))
-        queue.jobs.append(_Job(query, cursor, done))
+        queue.jobs.append(_Job(query, cursor, done, is_due))
         if not queue.is_running:
             queue.is_running = True
             self._run(queue)
@@ -81,7 +91,7 @@ class QueuedCopies:
                 queue.is_throttled = True
                 return
             job = queue.jobs[0]
-            if (found := job.cursor.peek()) is not None:
+            if (found := job.cursor.peek()) is not None and job.is_due(found[1]):
                 size = MESSAGE_BYTES + copy_bytes(found[1]) + len(found[0].filter) + len(job.query.client_id)
                 if self._in_flight >= _TOTAL_BYTES and queue.in_flight + size > RESERVED_BYTES:
                     self._waiting.append(queue)
@@ -92,7 +102,7 @@ class QueuedCopies:
                     self._appender.when_room(partial(self._run, queue))
                     return
                 job.cursor.advance()
-            elif job.cursor.is_done:
+            elif found is not None or job.cursor.is_done:
                 self._count_down(queue, queue.jobs.popleft())
             else:
                 break

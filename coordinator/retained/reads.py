@@ -19,7 +19,8 @@ from contracts.link.retained import (
 )
 from contracts.publish_record import NO_PROPERTIES
 from contracts.retained_view import RetainedView
-from coordinator.retained.cursor import RetainedCursor, copy_bytes
+from coordinator.retained.cursor import CopyPath, RetainedCursor, copy_bytes
+from coordinator.retained.ordered_copies import OrderedCopies
 from coordinator.retained.queued_copies import QueuedCopies
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.services import Answer, Peer
@@ -38,6 +39,7 @@ class ReadSources:
     after_barrier: Callable[[Callable[[], None]], None]
     recent: RecentSubscriptions
     queued: QueuedCopies
+    ordered: OrderedCopies
 
 
 @dataclass(slots=True)
@@ -45,8 +47,8 @@ class _Read:
     id: int
     snapshot: Snapshot
     paged: RetainedCursor
-    queued: RetainedCursor | None
-    """None once the copies for a persistent session are durable."""
+    queued: dict[CopyPath, RetainedCursor]
+    """The copies for a persistent session's log that the answer waits for."""
     weight: int
     answer: Answer
     page: list[RetainedCopy] | None = None
@@ -54,8 +56,8 @@ class _Read:
 
     def close(self) -> None:
         self.paged.close()
-        if self.queued is not None:
-            self.queued.close()
+        for cursor in self.queued.values():
+            cursor.close()
 
 
 class PeerReads:
@@ -117,21 +119,24 @@ class PeerReads:
             self._start(*self._waiting.pop(read_id))
 
     def _start(self, query: ReadRetained, answer: Answer) -> None:
-        sources, snapshot, queued = self._sources, query.restart_at, None
+        sources, snapshot, queued = self._sources, query.restart_at, {}
         if snapshot is None:
             snapshot = sources.snapshot()
             sources.recent.watch(query.filters, partial(self._missed, query.read_id))
-            if query.is_persistent:
-                queued = RetainedCursor(sources.view, query, snapshot, queued=True)
-        paged = RetainedCursor(sources.view, query, snapshot, queued=False)
+            for path in (CopyPath.QUEUED, CopyPath.ORDERED) if query.is_persistent else ():
+                if not (cursor := RetainedCursor(sources.view, query, snapshot, path)).is_done:
+                    queued[path] = cursor
+        paged = RetainedCursor(sources.view, query, snapshot, CopyPath.PAGED)
         weight = sum(filter_weight(one.filter) for one in query.filters)
         read = self._busy[query.read_id] = _Read(query.read_id, snapshot, paged, queued, weight, answer)
-        if queued is not None:
-            sources.queued.add(query, queued, partial(self._queued, read))
+        for path, cursor in list(queued.items()):
+            copies = sources.queued if path is CopyPath.QUEUED else sources.ordered
+            copies.add(query, cursor, partial(self._queued, read, path))
         fill_page(paged, query.max_bytes, partial(self._filled, read), may_be_empty=query.may_be_empty)
 
-    def _queued(self, read: _Read, end: int) -> None:
-        read.queued, read.queued_end = None, end
+    def _queued(self, read: _Read, path: CopyPath, end: int) -> None:
+        del read.queued[path]
+        read.queued_end = max(read.queued_end, end)
         self._answer(read)
 
     def _filled(self, read: _Read, copies: list[RetainedCopy]) -> None:
@@ -139,7 +144,7 @@ class PeerReads:
         self._answer(read)
 
     def _answer(self, read: _Read) -> None:
-        if read.page is None or read.queued is not None or self._busy.get(read.id) is not read:
+        if read.page is None or read.queued or self._busy.get(read.id) is not read:
             return
         del self._busy[read.id]
         copies, read.page = tuple(read.page), None

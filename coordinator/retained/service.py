@@ -18,6 +18,7 @@ from contracts.retained_record import RetainedRecord
 from contracts.retained_view import RetainedView
 from coordinator.context import CoordinatorContext
 from coordinator.retained.compaction import compact_retained
+from coordinator.retained.ordered_copies import OrderedCopies
 from coordinator.retained.queued_copies import QueuedCopies
 from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.reads import PeerReads, ReadSources
@@ -55,7 +56,8 @@ class RetainedService:
         self._tail = LogTail(context.reader, topic, starts, self._updates.take, compact_retained)
         self._barrier = LogBarrier(context.kafka, topic, partitions, self._tail, _call_each)
         queued = QueuedCopies(context.topics, context.appender, counters)
-        self._sources = ReadSources(self.view, self._snapshot, self._barrier.enter, recent, queued)
+        ordered = OrderedCopies(context.kafka, context.topics, queued)
+        self._sources = ReadSources(self.view, self._snapshot, self._barrier.enter, recent, queued, ordered)
         self._reads: dict[Peer, PeerReads] = {}
         services.on_request(
             PrepareRetainedRead, lambda peer, request: self._of(peer).prepare(request.read_id)
@@ -77,7 +79,7 @@ class RetainedService:
         """Stop reading. Open queries get no answer."""
         self._updates.stop()
         self._barrier.stop()
-        await asyncio.to_thread(self._tail.stop)
+        await asyncio.gather(asyncio.to_thread(self._tail.stop), self._sources.ordered.stop())
         for peer in list(self._reads):
             self._close(peer)
 

@@ -181,23 +181,21 @@ async def test_retain_handling(
 
 
 @pytest.mark.mqtt(v3="3.8.4-3")
-@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize(("kind", "count"), [("clean", 30), ("device", 30), ("app", 3)])
 async def test_subscribing_again_in_traffic_loses_nothing(
-    connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, clean: bool
+    connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, kind: str, count: int
 ) -> None:
     """In MQTT 3.1.1, each SUBSCRIBE resends the retained message, and live messages arrive once and in order."""
-    peer = await connect(gw2, V3_1_1, clean_start=clean)
+    peer = await connect(gw2, V3_1_1, client_id=kind + publisher.client_id, clean_start=kind == "clean")
     await peer.subscribe(topic, qos=1)
-    for number in range(30):
+    for number in range(count):
         await publisher.publish(topic, str(number), retain=True)
         await peer.subscribe(topic, qos=1 + number % 2)
     came = await until(peer, publisher, topic)
-    assert [int(payload) for payload, is_copy in came if not is_copy] == list(range(30))
+    assert [int(payload) for payload, is_copy in came if not is_copy] == list(range(count))
     copies = [int(payload) for payload, is_copy in came if is_copy]
-    assert copies == list(range(30))
-    if clean:  # a retained copy never precedes its live message or follows a newer one
-        places = [int(payload) for payload, _ in came]
-        assert places == sorted(places)
+    assert copies == list(range(count))
+    assert [is_copy for _, is_copy in came] == [False, True] * count  # each copy follows its live message
 
 
 async def test_expiry(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:

@@ -9,7 +9,7 @@ from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
-from coordinator.retained import service
+from coordinator.retained import ordered_copies, service
 from coordinator.services import Services
 from kafkaio import Message
 from telemetry.counters import Counters
@@ -62,6 +62,23 @@ class FakeBarrier:
         self.release(held)
 
 
+class FakeRouter:
+    """As `RoutedBarrier`. It has routed everything, unless a test lowers `end`."""
+
+    def __init__(self):
+        self.end, self.waiters = 1 << 62, []
+
+    def has_passed(self, _log, _partition, offset):
+        return offset < self.end
+
+    def enter(self, waiter):
+        self.waiters.append(waiter)
+
+    def catch_up(self):
+        while self.waiters:
+            self.waiters.pop(0).passed()
+
+
 class FakeTail:
     def __init__(self, _reader, _topic, starts, take, _compact):
         self.positions, self.take = starts, take
@@ -81,7 +98,11 @@ class FakeCoordinator:
             topics=topics,
             partitions={topics.retained: 1},
         )
-        with patch.multiple(service, LogBarrier=FakeBarrier, LogTail=FakeTail):
+        self.router = FakeRouter()
+        with (
+            patch.multiple(service, LogBarrier=FakeBarrier, LogTail=FakeTail),
+            patch.object(ordered_copies, "RoutedBarrier", lambda *_: self.router),
+        ):
             self.service = service.RetainedService(context, dict)
         self.barrier, self.log = self.service._barrier, []
         self._take(list(log))

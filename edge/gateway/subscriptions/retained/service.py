@@ -31,6 +31,7 @@ from edge.gateway.subscriptions.retained.catch_up import CatchUp, Watch
 from edge.gateway.subscriptions.retained.copies import Copies
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading, release_held
+from edge.gateway.subscriptions.retained.received import received_by
 from edge.gateway.subscriptions.retained.successors import Successors
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE
@@ -210,11 +211,20 @@ class RetainedDelivery:
 
     def _filters(self, pending: PendingPacket) -> tuple[RetainedFilter, ...]:
         """Each counts as a SUBSCRIBE of its own [MQTT-3.8.4-5]."""
-        return tuple(
+        filters = tuple(
             RetainedFilter(index, lookup.filter, held.qos, held.no_local, lookup.created_at, lookup.topic)
             for index, lookup in enumerate(pending.lookups)
             if lookup.holder.connection is not None
             and (held := self._local.holders(lookup.filter).get(pending.connection))
+        )
+        if not pending.connection.is_persistent:
+            return filters
+        new = {one.filter for one in filters if one.created_at is not None}
+        return tuple(
+            replace(one, received_by=received_by(self._local, pending.connection, one.filter, new))
+            if one.qos and one.created_at is not None
+            else one
+            for one in filters
         )
 
     def _advance(self, connection: Connection) -> None:

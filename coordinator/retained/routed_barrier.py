@@ -1,0 +1,77 @@
+"""Waits until the router has written all earlier publishes to a persistent session's log.
+
+A probe's answer on a downlink does not prove that, because the router's writes have an order only within a partition.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
+
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka, KafkaException
+from kafkaio.drain_barrier import DrainBarrier
+from kafkaio.retried_batches import RetriedBatches
+from sluicemq.kafka.errors import KafkaIOError
+
+_MARKER_SECONDS = 15.0  # then it is sent again: a router that starts answers no earlier marker
+_REMEMBERED = 10_000  # logs; a forgotten one costs another marker
+
+
+class Waiter(NamedTuple):
+    """What waits for one Kafka topic."""
+
+    log: str
+    passed: Callable[[], None]
+    is_wanted: Callable[[], bool]
+
+
+class RoutedBarrier:
+    """All that enter during one round of markers share the next."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka, self._topics = kafka, topics
+        self._stopping = threading.Event()
+        self._thread = ThreadPoolExecutor(1, "routed-barrier")
+        self._markers: DrainBarrier | None = None
+        self._routed: dict[str, dict[int, int]] = {}
+        self._batches: RetriedBatches[Waiter] = RetriedBatches(
+            self._pass,
+            lambda one: one.is_wanted(),
+            (KafkaException, KafkaIOError, TimeoutError),
+            "the router's progress for the retained messages of %d SUBSCRIBEs",
+        )
+
+    def has_passed(self, log: str, partition: int, offset: int) -> bool:
+        """Whether a log is known to have its messages up to this position of `tbmq.msg.all`."""
+        return offset < self._routed.get(log, {}).get(partition, 0)
+
+    def enter(self, waiter: Waiter) -> None:
+        """Call back once the log has its messages of all that is published by now."""
+        self._batches.add(waiter)
+
+    async def stop(self) -> None:
+        """End the thread. Nobody is called back."""
+        self._stopping.set()
+        self._batches.stop()
+        await asyncio.to_thread(self._thread.shutdown)
+        if self._markers is not None:
+            await asyncio.to_thread(self._markers.close)
+
+    async def _pass(self, waiters: list[Waiter]) -> None:
+        logs = {one.log for one in waiters}
+        if not logs or self._stopping.is_set():
+            return
+        offsets = await asyncio.get_running_loop().run_in_executor(self._thread, self._prove, logs)
+        if len(self._routed) > _REMEMBERED:
+            self._routed.clear()
+        self._routed |= dict.fromkeys(logs, offsets)
+        for waiter in waiters:
+            waiter.passed()
+
+    def _prove(self, logs: set[str]) -> dict[int, int]:
+        self._markers = self._markers or DrainBarrier(self._kafka, self._topics, self._stopping.is_set)
+        return self._markers.routed_to(logs, _MARKER_SECONDS)

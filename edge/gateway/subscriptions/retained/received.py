@@ -1,0 +1,27 @@
+"""Finds which topics of a new subscription its client already receives (`RetainedFilter.received_by`). No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from contracts.shared_record import is_group
+from edge.gateway.matching.local import LocalSubscriptions, Subscriber
+from sluicemq.formats.topics import overlaps
+
+_MAX_COMPARED = 100  # filters; comparing every pair of many more would hold up the node
+_MAX_CHARACTERS = 200  # of one result, so that a read fits into an edge's request
+
+
+def received_by(
+    local: LocalSubscriptions[Subscriber], subscriber: Subscriber, filter: str, new: Collection[str]
+) -> tuple[str, ...] | None:
+    """The subscriber's filters that overlap this one, apart from the `new` ones; None if any may."""
+    held = local.view(subscriber)
+    if len(held) <= len(new):
+        return ()
+    if "+" not in filter and "#" not in filter:
+        held = local.counting(subscriber, filter, filter)
+    elif len(held) - len(new) > _MAX_COMPARED:
+        return None
+    found = tuple(one for one in held if one not in new and not is_group(one) and overlaps(one, filter))
+    return found if sum(map(len, found)) <= _MAX_CHARACTERS else None
