@@ -257,6 +257,8 @@ class History:
     limits: Limits = Limits()
     drops: list[DropCounts] | None = None
     """In the order of time; None if the run does not check them."""
+    publishers: dict[str, str] = field(default_factory=dict)
+    """By topic, the persistent client that publishes it."""
 
     def window(self, session: Session) -> int:
         """The most messages that a session can have been sent without having acknowledged them."""

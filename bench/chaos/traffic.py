@@ -37,6 +37,7 @@ class Publisher(Roamer):
     def __init__(self, context: RunContext, plan: PublisherPlan) -> None:
         super().__init__(context, plan)
         self._history.published.update({topic: [] for topic, _ in plan.topics})
+        self._history.publishers.update({topic: plan.name for topic, _ in plan.topics})
         self._retaining = context.options.random(f"{plan.name} retains")
         self._in_flight: dict[asyncio.Future[int], Message] = {}
 
@@ -105,14 +106,8 @@ class Subscriber(Roamer):
 
     @property
     def is_drained(self) -> bool:
-        """Whether its last change is acknowledged, and all PUBRELs have arrived.
-
-        After a node's loss, an exchange whose subscription has ended is never completed.
-        """
-        may_stay_open = bool(self.plan.changes and self._history.failures)
-        return self._session.changes[-1].acknowledged_at < NEVER and (
-            may_stay_open or not self._flows.inbound
-        )
+        """Whether its last change is acknowledged, and all PUBRELs have arrived."""
+        return self._session.changes[-1].acknowledged_at < NEVER and not self._flows.inbound
 
     async def _prepare(self, client: Client, session_present: bool) -> None:
         changes = self._session.changes

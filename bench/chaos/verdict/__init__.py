@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from bench.chaos.history import History
 from bench.chaos.verdict.backup import check_backup
 from bench.chaos.verdict.cases import Case, Guarantee, Row, Verdict
+from bench.chaos.verdict.ceiling import Ceiling
 from bench.chaos.verdict.connections import check_sessions, check_wills
 from bench.chaos.verdict.deliveries import check_acknowledgements, check_deliveries
 from bench.chaos.verdict.drops import check_drops
@@ -19,6 +20,7 @@ from bench.chaos.verdict.presence import check_presence
 from bench.chaos.verdict.receivers import Evidence
 from bench.chaos.verdict.retained import check_retained
 from bench.chaos.verdict.shares import check_shares
+from bench.chaos.verdict.waits import check_waits
 
 __all__ = ["Guarantee", "Verdict", "judge"]
 
@@ -32,6 +34,7 @@ _CHECKS = (
     check_retained,
     check_wills,
     check_sessions,
+    check_waits,
     check_presence,
     check_backup,
 )
@@ -45,14 +48,16 @@ def judge(history: History) -> Verdict:
         Guarantee.DROPS: history.drops is not None,
     }
     rows, used = {one: Row() for one in Guarantee if applies.get(one, True)}, Counter[Cause]()
+    ceiling = Ceiling()
 
     def add(cases: Iterable[Case]) -> None:
         for case, count in Counter(cases).items():
             if case.due_at <= history.aborted_at:
-                rows[case.guarantee].add(case, count, used)
+                ceiling.add(case, count, rows[case.guarantee].add(case, count, used))
 
     evidence = Evidence(history)
     for check in _CHECKS:
         add(check(evidence))
     add(check_drops(evidence, used))
+    add(ceiling.check())
     return Verdict(rows)

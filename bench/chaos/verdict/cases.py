@@ -37,6 +37,8 @@ class Case(NamedTuple):
     """The events that can excuse the violation. The first one that has not reached its bound does."""
     due_at: float = 0.0
     """For something missing, the time until which it could still come; `NEVER` is the end of the run."""
+    deliverable_to: str = ""
+    """The client or share group, if this is a message that counts for its `Ceiling`."""
 
     def violated(self, description: str, due_at: float = 0.0) -> Case:
         """This case as a violation."""
@@ -83,21 +85,23 @@ class Row:
             found[cause.excuse] = one._replace(cases=one.cases + count, events=one.events + 1)
         return found
 
-    def add(self, case: Case, count: int, used: Counter[Cause]) -> None:
-        """Count equal cases. `used` has the cases that each cause has excused, in all rows."""
+    def add(self, case: Case, count: int, used: Counter[Cause]) -> int:
+        """Count equal cases, and return how many are excused. `used` has each cause's cases, in all rows."""
+        total = count
         for cause in case.causes:
             if (excused := min(count, cause.bound - used[cause])) > 0:
                 used[cause] += excused
                 self.by_cause[cause] += excused
                 count -= excused
         if not count:
-            return
+            return total
         self.checked[case.kind] += count
         if case.causes:
             excuse, event, _, bound = case.causes[0]
             case = case._replace(violation=f"{case.violation}; {event} excuses only {bound} as '{excuse}'")
         if case.violation:
             self.violations += [case] * count
+        return total - count
 
 
 @dataclass(frozen=True)

@@ -27,9 +27,9 @@ def at_node(evidence: Evidence, excuse: Excuse, failure: Failure, client: str) -
 
 
 def check_sessions(evidence: Evidence) -> Iterator[Case]:
-    """Only a persistent session is resumed, and always. The broker closes a connection that was taken over."""
+    """Only a persistent session is resumed, and always."""
     history = evidence.history
-    connack, takeover = Case(Guarantee.SESSIONS, "Session Present"), Case(Guarantee.SESSIONS, "takeovers")
+    connack = Case(Guarantee.SESSIONS, "Session Present")
     for session in history.sessions:
         for one in session.connections:
             name = f"the connection of {session.client}@{one.node} at {one.opened_at:.1f} s"
@@ -37,8 +37,6 @@ def check_sessions(evidence: Evidence) -> Iterator[Case]:
             if history.began_at < one.accepted_at < NEVER:
                 is_right = one.session_present == session.is_persistent
                 yield connack if is_right else connack.violated(f"{name} got the wrong Session Present")
-            if one.end == ABANDONED:
-                yield takeover if one.closed_at < NEVER else takeover.violated(f"{name} stayed open", NEVER)
 
 
 def check_wills(evidence: Evidence) -> Iterator[Case]:

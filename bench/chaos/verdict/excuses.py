@@ -34,7 +34,6 @@ class Excuse(StrEnum):
     VALUE_IN_SPOOL = "value still in a spool"
     REPLACED = "replaced during the read"
     HALF_QUEUE = "live messages filled half the queue"
-    COPY_AHEAD = "copy ahead of live messages"
     READ_AGAIN = "read again after a coordinator's failure"
     NODE_LOST = "its node was lost"
     OFFLINE_EDGE = "connected to an offline edge"

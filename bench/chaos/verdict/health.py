@@ -28,7 +28,7 @@ from bench.chaos.verdict.periods import Clock, Period, outside
 from contracts.presence_record import NODE_LOST
 
 DUE = 30.0
-"""Healthy seconds in which a message must arrive. The worst case is a backlog on a saturated machine."""
+"""Healthy seconds in which a message or answer must arrive. The worst case is a backlog on a saturated machine."""
 IN_TRANSIT = 10.0
 """Healthy seconds for which a message can be on its way to one subscriber after it has reached another."""
 RECENT = 5.0
@@ -43,6 +43,12 @@ _DELIVERING = (GATEWAY, ROUTER, KAFKA, STORE)
 
 def _periods(failures: Iterable[Failure], aftermath: float = AFTERMATH) -> list[Period]:
     return [Period(one.began_at, one.ended_at + aftermath) for one in failures]
+
+
+def busy(session: Session) -> list[Period]:
+    """When a slow client was busy with a message."""
+    slow = session.arrivals if session.receive_maximum == 1 else ()
+    return [Period(one.at, one.at + one.pause + _TURN) for one in slow]
 
 
 class Health:
@@ -74,11 +80,11 @@ class Health:
         return self._absences(session, doubtful, 0)
 
     def _may_be_given_up(self, connection: Connection) -> bool:
-        return (
-            self._history.presence is None
-            or connection.user in self._lost
-            or bool(self.offline_at_connect(connection))
-        )
+        if self._history.presence is not None:
+            return connection.user in self._lost or bool(self.offline_at_connect(connection))
+        # A lost node closes its connections when it returns, unless it spools.
+        node, ended_at = connection.node, connection.ended_at
+        return bool(self._history.nodes[node].spools or self.outages(ended_at, ended_at, node))
 
     @cached_property
     def _lost(self) -> set[str | None]:
@@ -96,9 +102,7 @@ class Health:
     def of(self, session: Session) -> Clock:
         """A receiver's clock. That of a slow client also stops for each message that it is busy with."""
         if id(session) not in self._clocks:
-            slow = session.arrivals if session.receive_maximum == 1 else ()
-            busy = [Period(one.at, one.at + one.pause + _TURN) for one in slow]
-            self._clocks[id(session)] = Clock([*self.cluster.stops, *self.absences(session), *busy])
+            self._clocks[id(session)] = Clock([*self.cluster.stops, *self.absences(session), *busy(session)])
         return self._clocks[id(session)]
 
     def of_all(self, sessions: Iterable[Session]) -> Clock:

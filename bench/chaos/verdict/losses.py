@@ -11,6 +11,7 @@ from operator import attrgetter
 
 from bench.chaos.history import GATEWAY, KAFKA, NEVER, ROUTER, Message, Session
 from bench.chaos.verdict.cases import Case, Guarantee
+from bench.chaos.verdict.ceiling import is_deliverable
 from bench.chaos.verdict.excuses import Cause, Excuse
 from bench.chaos.verdict.health import RECENT
 from bench.chaos.verdict.queues import appended_from
@@ -44,6 +45,8 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
     )
     for number, until in held_until.items():
         case, message, arrival = routed if number in firsts else kept, messages[number], received.get(number)
+        if is_deliverable(message, deadlines.clock, until):
+            case = case._replace(deliverable_to=subscriber.session.client)
         if arrival and not deadlines.is_late(message, min(arrival.at, until)):
             yield case
         elif arrival and not arrival.retain:

@@ -40,6 +40,11 @@ class Clock:
         self._starts = [run.start for run in self._runs]
         self._elapsed = [0.0, *accumulate(run.end - run.start for run in self._runs)]
 
+    def runs(self, start: float, end: float) -> bool:
+        """Whether it runs throughout a period."""
+        index = bisect_right(self._starts, start) - 1
+        return index >= 0 and end <= self._runs[index].end
+
     def after(self, at: float, seconds: float) -> float:
         """When it has run for so many more seconds, at least one; `NEVER` if it stops for good before that."""
         if at == NEVER:

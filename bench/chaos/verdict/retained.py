@@ -181,24 +181,6 @@ def _check_progress(health: Health, reception: Reception) -> Iterator[Case]:
         bound = message.max_copies + sum(one.qos is not None for one in reception.changes)
         whom = f"{session.client} from {session.connections[arrival.connection].opened_at:.1f} s"
         causes = replacing(health, message, before, whom, bound)
-        if session.is_persistent and leader.retain and not arrival.retain:
-            causes += _resubscribing(reception, message, leader)
         yield case.violated(
             f"the value {message.described} follows {before} for {session.receiver(arrival)}"
         ).unless(*causes)
-
-
-def _resubscribing(reception: Reception, value: Message, copy: Arrival) -> Iterator[Cause]:
-    """The SUBSCRIBEs to a topic that the session already had, whose copy can have overtaken a live value."""
-    for one in reception.changes:
-        if (
-            one.qos
-            and one.sent_at < copy.at
-            and value.sent_at < one.acknowledged_at
-            and not _is_new(reception, one)
-        ):
-            waiting = {
-                live.number for live in reception.live if live.at > copy.at and live.number < copy.number
-            }
-            event = f"the SUBSCRIBE of {reception.session.client} at {one.sent_at:.1f} s, for {copy.topic}"
-            yield Cause(Excuse.COPY_AHEAD, event, one.sent_at, len(waiting))

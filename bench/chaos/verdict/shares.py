@@ -11,6 +11,7 @@ from itertools import pairwise
 
 from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, STORE, Connection, Message, Session
 from bench.chaos.verdict.cases import Case, Guarantee
+from bench.chaos.verdict.ceiling import is_deliverable
 from bench.chaos.verdict.excuses import Cause, Excuse
 from bench.chaos.verdict.health import CLOSING, DUE, RECENT
 from bench.chaos.verdict.periods import Clock
@@ -25,13 +26,15 @@ _BATCH = 1_000
 
 def check_shares(evidence: Evidence) -> Iterator[Case]:
     """Check all groups."""
-    case, dispatching = Case(Guarantee.NO_LOSS, "shared"), evidence.health.of_all(())
+    dispatching = evidence.health.of_all(())
     for group in evidence.groups:
         copies, persistent = copies_of(group.members), [one for one in group.members if one.is_persistent]
         periods = [period for one in persistent for period in held(one.changes, NEVER)]
         since = min((start for start, end in periods if end == NEVER), default=NEVER)
         for topic, messages in evidence.history.published.items():
             for message in messages if covers(group.name, topic) else ():
+                receiver = group.name if is_deliverable(message, group.deadlines.clock) else ""
+                case = Case(Guarantee.NO_LOSS, "shared", deliverable_to=receiver)
                 if arrived := copies.get((topic, message.number)):
                     yield _check_punctual(group, message, arrived[0], case)
                     yield from _check_repeats(evidence, group, message, arrived)

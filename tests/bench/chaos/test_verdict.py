@@ -389,13 +389,11 @@ class TestRetained:
         assert run.found() == ([] if is_resent else [(RETAINED, 0)])
 
     @pytest.mark.parametrize(("is_persistent", "is_repeated"), [(True, True), (True, False), (False, True)])
-    def test_a_copy_overtakes_live_values_only_on_a_persistent_sessions_repeated_subscribe(
-        self, is_persistent, is_repeated
-    ):
+    def test_a_copy_overtakes_no_live_value(self, is_persistent, is_repeated):
         run = Run(retained=(0, 1))
         client = run.client("t" if is_repeated else "other", is_persistent=is_persistent)
         client.change("t", 2, 250).receive(1, retain=True).receive(0, 1, 2, 3, 4)
-        assert run.found() == ([] if is_persistent and is_repeated else [(RETAINED, 0)])
+        assert run.found() == [(RETAINED, 0)]
 
     def test_only_an_offline_edge_acknowledges_a_value_early(self):
         run = Run(retained=(0, 1))

@@ -1,0 +1,92 @@
+"""Checks that a healthy cluster keeps no client waiting: for a CONNACK, SUBACK or PUBACK, or to end a takeover."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from bench.chaos.history import ABANDONED, NEVER, Connection, Session
+from bench.chaos.verdict.cases import Case, Guarantee
+from bench.chaos.verdict.health import DUE, busy
+from bench.chaos.verdict.periods import Clock, Period, outside
+from bench.chaos.verdict.receivers import Evidence
+
+_RETRY = 1.0
+"""Seconds after a failed CONNECT that still count, or a client that is refused at once would never wait."""
+
+
+class _Request(NamedTuple):
+    sent_at: float
+    given_up_at: float
+    answered_at: float
+
+
+def check_waits(evidence: Evidence) -> Iterator[Case]:
+    """Each may take `DUE` healthy seconds. Any edge can hold it up, because the client may have come from there."""
+    clients: dict[str, list[Session]] = defaultdict(list)
+    for session in evidence.history.sessions:
+        clients[session.client].append(session)
+    for client, sessions in clients.items():
+        connections = [one for session in sessions for one in session.connections]
+        connects = [_Request(one.opened_at, one.ended_at + _RETRY, one.accepted_at) for one in connections]
+        changes = [one for session in sessions for one in _changes(session)]
+        reading = [one for session in sessions for one in busy(session)]
+        connack, suback = Case(Guarantee.SESSIONS, "CONNACKs"), Case(Guarantee.SUBSCRIPTIONS, "SUBACKs")
+        yield from _check_requests(evidence, connack, f"a CONNACK for {client}", connects)
+        yield from _check_requests(evidence, suback, f"a SUBACK or UNSUBACK for {client}", changes, reading)
+        yield from _check_takeovers(evidence, client, connections)
+    for topic, messages in evidence.history.published.items():
+        case = Case(Guarantee.ACKNOWLEDGEMENTS, "in time")
+        clock = evidence.health.of_all(clients.get(evidence.history.publishers.get(topic, ""), ()))
+        for one in messages:
+            if one.acknowledged_at < NEVER:  # Otherwise the check of acknowledgements fails.
+                subject = f"the acknowledgement of {one.described}"
+                yield _in_time(case, subject, one.acknowledged_at, clock.after(one.sent_at, DUE))
+
+
+def _changes(session: Session) -> Iterator[_Request]:
+    for change in session.changes:
+        ends = (one.ended_at for one in session.connections if one.ended_at >= change.sent_at)
+        yield _Request(change.sent_at, next(ends, change.sent_at), change.acknowledged_at)
+
+
+def _check_requests(
+    evidence: Evidence, case: Case, subject: str, requests: Sequence[_Request], stops: Sequence[Period] = ()
+) -> Iterator[Case]:
+    """The attempts before an answer are one wait, so that a client's timeout hides nothing."""
+    waiting = (Period(one.sent_at, min(one.given_up_at, one.answered_at)) for one in requests)
+    starting = Period(0, evidence.history.began_at)
+    clock = Clock([*evidence.health.of_all(()).stops, starting, *stops, *outside(waiting)])
+    since = NEVER
+    for one in requests:
+        since = min(since, one.sent_at)
+        if one.answered_at < NEVER or one is requests[-1]:
+            yield _in_time(
+                case, f"{subject}, asked for at {since:.1f} s,", one.answered_at, clock.after(since, DUE)
+            )
+            since = NEVER
+
+
+def _check_takeovers(evidence: Evidence, client: str, connections: Sequence[Connection]) -> Iterator[Case]:
+    case, health = Case(Guarantee.SESSIONS, "takeovers"), evidence.health
+    clock = health.of_all(())
+    for index, old in enumerate(connections):
+        if old.end != ABANDONED:
+            continue
+        taken_at = min((one.accepted_at for one in connections[index + 1 :]), default=NEVER)
+        # TCP doubles its pauses, so a node that was cut off can stay silent for as long again.
+        outages = health.outages(old.ended_at, clock.after(taken_at, DUE), old.node)
+        due_at = clock.after(taken_at, DUE + sum(one.ended_at - one.began_at for one in outages))
+        name = f"the connection of {client}@{old.node} at {old.opened_at:.1f} s"
+        if old.closed_at == NEVER:
+            yield case.violated(f"{name} stayed open", due_at)
+        else:
+            yield _in_time(case, f"the close of {name}", old.closed_at, due_at)
+
+
+def _in_time(case: Case, subject: str, at: float, due_at: float) -> Case:
+    if at <= due_at:
+        return case
+    outcome = "never came" if at == NEVER else f"came at {at:.1f} s"
+    return case.violated(f"{subject} was due at {due_at:.1f} s, and {outcome}", due_at)
