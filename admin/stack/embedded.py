@@ -20,6 +20,7 @@ from admin.stack import administration, gateway, integrations, kafka, router, si
 from admin.stack.administration import Administration, administration_at
 from admin.stack.data_folder import DataFolder, locked_data_folder
 from admin.stack.gateway import MqttAddress, coordinator_part, gateway_addresses, gateway_part, node_ids
+from admin.stack.heaps import PACKET_VARIABLE, packet_limit, router_heap
 from admin.stack.integrations import StackIntegrations, forget_removed
 from admin.stack.jars import ensure_jars, login_environment
 from admin.stack.java import find_java
@@ -36,15 +37,13 @@ from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
-from configuration.startup import configured_text
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
-from contracts.sizing import heap_for_devices
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
 from sluicemq.formats.archive import ArchiveFormat
-from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 _READY_MILESTONES = {
     "kafka": kafka.STARTED,
@@ -126,7 +125,7 @@ class StackOptions:
     router_options: tuple[str, ...] = ()
     """More options of routing/job.py, such as `--hooks`."""
     router_heap: int | None = field(default=None, kw_only=True)
-    """Each router's heap in MiB; None for what `devices` need."""
+    """Each router's heap in MiB; None for what the devices, the packet limit and the partitions need."""
     devices: int | None = field(default=None, kw_only=True)
     """How many devices to size the routers for."""
     client_partitions: int | None = field(default=None, kw_only=True)
@@ -323,7 +322,9 @@ def embedded_stack(
             )
             if sinks:
                 # Start the sinks last and do not wait: clients work without them, and their start is CPU-heavy.
-                launcher.start(sink_part(data, bootstrap, sinks, cluster=cluster))
+                launcher.start(
+                    sink_part(data, bootstrap, sinks, cluster=cluster, packet_bytes=_max_packet_size(options))
+                )
             stack = Stack(
                 mqtt,
                 bootstrap,
@@ -383,10 +384,7 @@ def _prepare_topics(
 
 
 def _max_packet_size(options: StackOptions) -> int:
-    """The gateways' packet limit. They report an invalid value themselves."""
-    variable = "NETTY_MAX_PAYLOAD_SIZE"
-    given = options.gateway_settings.get(variable) or configured_text(variable) or ""
-    return int(given) if given.isdecimal() and int(given) <= LARGEST_PACKET_BYTES else MAX_PACKET_BYTES
+    return packet_limit(options.gateway_settings.get(PACKET_VARIABLE))
 
 
 def _administration(options: StackOptions, data: DataFolder) -> Administration | None:
@@ -488,7 +486,7 @@ class _Launcher:
         options, bootstrap = self.options, self.kafka.connection.bootstrap
         job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
         arguments = job_options + options.router_options
-        heap = options.router_heap or heap_for_devices(options.devices)
+        heap = options.router_heap or router_heap(options.devices, _max_packet_size(options), self.partitions)
         part = router_part(self.data, bootstrap, self.partitions, arguments, cluster, name, heap)
         # A starting JVM would take the CPU that the standby needs for its takeover.
         self.start(replace(part, restart_delay=router.SECONDS_TO_TAKE_OVER) if options.routers > 1 else part)

@@ -10,21 +10,23 @@ from pathlib import Path
 from admin.errors import UsageError
 from admin.stack.child_call import call_in_child
 from admin.stack.data_folder import DataFolder
+from admin.stack.heaps import extra_heap
 from admin.stack.jars import connector_jars, delta_jars
 from admin.stack.java import LEAN_MEMORY
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.spark_submit import submit_command, submit_environment
 from admin.stack.supervisor import Part
 from sluicemq.formats.archive import ArchiveFormat
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 STARTED = "SINK STARTED"
 """Printed when the job's queries are running."""
 SECONDS_TO_START = 600.0
 """A start takes about as long as the router's."""
 
-_HEAP = "480m"
+_HEAP_MIB = 480
 """Spark's minimum. Most of it stays untouched, because `_JVM` keeps the young generation small."""
-_HEAP_OF_ARCHIVE = "1g"
+_ARCHIVE_HEAP_MIB = 1_024
 """Each open file buffers a row group, and a backlog opens files for many hours at once."""
 _JVM = f"-XX:+UseSerialGC -Xms64m -Xmn36m -XX:SurvivorRatio=4 -Xss2m {' '.join(LEAN_MEMORY)}"
 """A batch needs only a few MiB at a time, but the JVM fills whatever young generation it gets."""
@@ -112,6 +114,7 @@ def sink_part(
     sinks: Sinks,
     job_options: tuple[str, ...] = (),
     cluster: SparkCluster | None = None,
+    packet_bytes: int = MAX_PACKET_BYTES,
 ) -> Part:
     """Describe the sinks.
 
@@ -121,6 +124,7 @@ def sink_part(
         sinks: Their destinations.
         job_options: More options of sinks/several.py.
         cluster: Where their tasks run; None: in their own JVM.
+        packet_bytes: The gateways' packet limit.
 
     Raises:
         AdminError: PySpark, the job, or its settings are not installed.
@@ -128,11 +132,15 @@ def sink_part(
     data.sink_scratch.parent.mkdir(parents=True, exist_ok=True)
     # Spark never cleans up after a killed run.
     shutil.rmtree(data.sink_scratch, ignore_errors=True)
+    extra = extra_heap(packet_bytes, sinks.slots)
+    heap = f"{(_ARCHIVE_HEAP_MIB if sinks.archive else _HEAP_MIB) + extra}m"
     settings = {
         **(cluster.settings(sinks.slots) if cluster else {"spark.master": f"local[{sinks.slots}]"}),
-        "spark.driver.memory": _HEAP_OF_ARCHIVE if sinks.archive else _HEAP,
+        "spark.driver.memory": heap,
         "spark.driver.extraJavaOptions": f"{_JVM} {_FOR_ARCHIVE if sinks.archive else _FOR_PYTHON}",
     }
+    if cluster and extra:
+        settings["spark.executor.memory"] = heap
     jars = delta_jars() if sinks.archive and sinks.archive_format == ArchiveFormat.DELTA else []
     if cluster and jars:
         settings["spark.jars"] = ",".join(map(str, [*connector_jars(), *jars]))

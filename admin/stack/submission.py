@@ -13,6 +13,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from admin.errors import UsageError
+from admin.stack.heaps import extra_heap, packet_limit, router_heap
 from admin.stack.jars import SPARK_SERIES, connector_jars, delta_jars, login_jars
 from admin.stack.spark_submit import (
     ROUTER_JIT,
@@ -23,7 +24,7 @@ from admin.stack.spark_submit import (
 )
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
 from configuration.startup import configured_text
-from contracts.sizing import heap_for_devices
+from contracts.sizing import DEFAULT_HEAP_MIB
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
 from sluicemq.kafka.errors import KafkaConfigError
@@ -108,7 +109,7 @@ def build_submission(job: Job, words: Sequence[str], devices: int | None = None)
     # A job can set the level only once Spark has started, and logged dozens of lines.
     defaults["spark.log.level"] = cluster.get("spark.log.level", "WARN")
     defaults |= _java_options(cluster, given)
-    if job is Job.ROUTER and (heap := heap_for_devices(devices)):
+    if heap := _heap(job, devices):
         defaults |= dict.fromkeys(("spark.driver.memory", "spark.executor.memory"), f"{heap}m")
     if master.startswith("spark://"):
         # Otherwise the first application takes every slot of a standalone cluster.
@@ -144,6 +145,13 @@ def has_remote_driver(given: SubmitArguments) -> bool:
 def job_help(job: Job) -> Submission:
     """Return the command that prints a job's own options. It starts no JVM."""
     return Submission([sys.executable, "-P", str(job.file), "--help"], {})
+
+
+def _heap(job: Job, devices: int | None) -> int | None:
+    if job is Job.ROUTER:
+        return router_heap(devices, packet_limit())
+    extra = 0 if job is Job.STATISTICS else extra_heap(packet_limit(), job.slots)
+    return DEFAULT_HEAP_MIB + extra if extra else None
 
 
 def _is_local(master: str) -> bool:
