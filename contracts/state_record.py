@@ -24,6 +24,8 @@ SESSION_SINK = "sluicemq-sink"
 ARCHIVE_SINK, MESSAGE_SINK, STATISTICS_SINK = "sluicemq-archive", "sluicemq-messages", "sluicemq-statistics"
 COMBINED, EDGE, COORDINATOR = "combined", "edge", "coordinator"
 """The roles of a node."""
+POSITION_CHECK = "position"
+"""The check that names the offsets at which a router or a sink keeps failing."""
 _GATEWAY = "gateway/"
 _ROUTER = "router/"
 _SINK = "sink/"
@@ -209,7 +211,7 @@ class RouterState:
     last_rollover_ms: int | None = None
     """How long the last one took."""
     restarts: int = 0
-    """Query restarts, excluding rollovers."""
+    """Of its query or its process since the last clean stop, excluding rollovers."""
     last_failure: str | None = None
     quarantine: tuple[str, ...] = ()
     """Kafka topics that are skipped because they are missing."""
@@ -233,6 +235,8 @@ class RouterState:
     dropped: Mapping[str, int] = field(default_factory=dict)
     """Messages that it has dropped since it started, by the `reason` of its metric."""
     dropped_per_s: float = 0.0
+    failures_in_a_row: int = 0
+    """Of its query or its process, since a marker last came through."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,13 +251,16 @@ class SinkState:
     """`starting`, `running`, `failed` or `stopped`."""
     version: str = ""
     restarts: int = 0
-    """Of the query."""
+    """Of its query or its process, since the last clean stop."""
     failing: tuple[FailingCheck, ...] = ()
     store_id: str | None = None
     """The id of the session sink's store, once it is known."""
     dropped: Mapping[str, int] = field(default_factory=dict)
     """Queued messages that the session sink has dropped since it started, by reason."""
     dropped_per_s: float = 0.0
+    last_failure: str | None = None
+    failures_in_a_row: int = 0
+    """Of its query or its process, since it last completed a batch."""
 
 
 @dataclass(frozen=True, slots=True)

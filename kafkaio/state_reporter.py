@@ -27,7 +27,10 @@ class StateReporter:
         producer: Callable[[], Producer],
         records: Callable[[], Iterable[tuple[bytes, bytes]]],
         changed: threading.Event | None = None,
+        prepare: Callable[[], None] = lambda: None,
     ) -> None:
+        """`prepare` runs in the thread, before the first report."""
+        self._prepare = prepare
         self._name, self._topic, self._producer, self._records = name, topic, producer, records
         self._changed = changed or threading.Event()
         self._is_stopping = self._is_failing = False
@@ -63,6 +66,7 @@ class StateReporter:
             self.write(key, value)
 
     def _run(self) -> None:
+        self._prepare()
         while True:
             self._changed.clear()
             if self._is_stopping:

@@ -8,7 +8,7 @@ RoutingError
 ├── ReplayError         a replay's options conflict with each other or with its checkpoint
 ├── CheckpointError     the stored position is damaged or does not match Kafka
 ├── QueryError          a query stalled or became obsolete; the supervisor replaces it
-├── RouterFailedError   the query failed repeatedly
+├── RouterFailedError   the query failed repeatedly, or Spark cannot run it
 └── HooksError          a hook or its configuration is invalid
 """
 
@@ -48,7 +48,7 @@ class QueryError(RoutingError):
 
 
 class RouterFailedError(RoutingError):
-    """The query failed repeatedly; the message includes Spark's last error."""
+    """The query failed repeatedly, or Spark cannot run it; the message says why."""
 
 
 class HooksError(RoutingError):

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from telemetry.spark_job import is_out_of_memory, with_remedy
+
 FENCED = "the route table is older than the fence at"
 """Followed by the fence's partition and offset."""
 
@@ -12,7 +14,6 @@ _FENCED = re.compile(rf"{FENCED} \d+:\d+")
 _MISSING_TOPIC = re.compile(r"Topic (\S+) not present in metadata after")
 _EXPIRED = re.compile(r"Expiring \d+ record\(s\) for (\S+)-\d+:")
 _TOO_LARGE = re.compile(r"RecordTooLargeException|RecordBatchTooLargeException")
-_OUT_OF_MEMORY = re.compile(r"OutOfMemoryError|Not enough memory to build|[Cc]an't acquire \d+ bytes memory")
 _PYTHON_ERROR = re.compile(r'^( *)  File ".*\n(?:\1 .*\n)*\1(\S.*)', re.M)
 """The frames of a traceback, and the exception after them."""
 _OWN_ERROR = re.compile(r"^(?:routing|kafkaio)\.errors\.\w+: ")
@@ -45,7 +46,12 @@ class Failure:
     @property
     def is_out_of_memory(self) -> bool:
         """Whether the heap of the driver or an executor was too small."""
-        return _OUT_OF_MEMORY.search(self.text) is not None
+        return is_out_of_memory(self.text)
+
+    @property
+    def is_buffer_full(self) -> bool:
+        """Whether the producer gave up waiting for Kafka to take its earlier records."""
+        return "BufferExhaustedException" in self.text
 
     @property
     def is_fenced(self) -> bool:
@@ -54,7 +60,7 @@ class Failure:
 
     @property
     def summary(self) -> str:
-        """The innermost cause in one line."""
+        """The innermost cause in one line, with its remedy if one is known."""
         # The JVM's innermost cause for a Python worker only says that a traceback follows.
         causes = (
             [error for _, error in _PYTHON_ERROR.findall(self.text)]
@@ -62,4 +68,4 @@ class Failure:
             or self.text.strip().splitlines()[:1]
             or ["no reason given"]
         )
-        return _OWN_ERROR.sub("", causes[-1].strip())[:_SUMMARY_CHARACTERS]
+        return with_remedy(_OWN_ERROR.sub("", causes[-1].strip())[:_SUMMARY_CHARACTERS], self.text)

@@ -36,6 +36,7 @@ from routing.pipeline import route
 from routing.records import stream_publishes, write_records
 from routing.report_log import ReportLog
 from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
+from routing.routes.kafka import RouteLog
 from routing.shared_array import is_local
 from routing.size_guard import size_limits
 from routing.skipping import SkippedOffsets
@@ -47,6 +48,7 @@ from routing.supervision.jvm import JVM_ERRORS, Jvm
 from routing.supervision.observed import observed
 from routing.supervision.overlap import PreparedQuery
 from routing.supervision.planning import QueryPlan
+from routing.supervision.requirements import Requirements
 from routing.supervision.router_stats import RouterStats
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.survey import read_table
@@ -59,6 +61,7 @@ from sluicemq.formats.topics import Shape
 from sluicemq.kafka.errors import KafkaIOError
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
+from telemetry.spark_job import JVM_GONE, REPORT_FATAL_ERRORS, log_spark_errors
 
 STARTED = "ROUTER STARTED"
 """Printed once on standard output, when the router routes or is ready to take over."""
@@ -74,6 +77,7 @@ BACKLOG_BATCH_SECONDS = 300
 """In a backlog, markers are answered late. Spark's commits then limit what a crash repeats."""
 
 _SPARK_SETTINGS: dict[str, str | int | float | bool | None] = {
+    **REPORT_FATAL_ERRORS,
     # No query reuses another's consumers. By default those of the last five minutes' generations stay connected.
     "spark.kafka.consumer.cache.timeout": "5s",
     "spark.kafka.consumer.cache.evictorThreadRunInterval": "5s",
@@ -109,6 +113,13 @@ class Settings:
     def rollover_seconds(self) -> float | None:
         """The interval between rollovers while routes change; None without seamless rollovers."""
         return self.batch_seconds if (self.trigger, self.rollover) == ("realtime", "seamless") else None
+
+    @property
+    def real_time_queries(self) -> int:
+        """How many run at once."""
+        if self.trigger != "realtime":
+            return 0
+        return 1 if self.rollover_seconds is None else 2
 
     @property
     def real_time_seconds(self) -> int:
@@ -332,6 +343,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
     is_contested = settings.trigger != "available-now"
     election = Election(is_contested=is_contested)
     heartbeats = Heartbeats(settings.kafka, settings.topics.router, election, is_alive)
+    source = RouteLog(settings.kafka, settings.topics.publishes)
     supervisor = Supervisor(
         prepare=lambda plan: prepare_query(
             spark, settings, plan, hooks.for_plan(plan) if hooks else None, _keep(plan, settings, drop_log)
@@ -350,6 +362,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         hooks=hooks,
         drop_log=drop_log,
         stats=RouterStats(heap_mib=jvm.heap_mib()),
+        check_spark=Requirements(jvm, source.topic, source.partitions, settings.real_time_queries).check,
     )
     return supervisor
 
@@ -376,8 +389,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     spark = SparkSession.builder.appName("sluicemq-router").config(map=_SPARK_SETTINGS).getOrCreate()
     # Each `select` looks this class up by its short name, which otherwise searches all jars a dozen times.
     java_import(spark._jvm, "org.apache.spark.api.python.PythonUtils")
-    # The supervisor logs a query failure in one line; Spark would repeat it over hundreds.
-    spark.sparkContext.setLogLevel("FATAL")
+    log_spark_errors(spark)
     try:
         hooks = watch_hooks(spark, settings, FailureLog(settings.kafka, settings.topics))
     except HooksError as error:
@@ -394,13 +406,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
             observed(supervisor, jvm, settings.trigger, settings.telemetry.listen, settings.router_id),
         ):
             supervisor.run()
-        if jvm.is_gone:
-            raise ConnectionError
+            if jvm.is_gone:
+                supervisor.stats.process_failed(JVM_GONE)
+                raise ConnectionError
     except (RoutingError, KafkaIOError) as error:
         _write_line(sys.stderr, f"The router has stopped: {error}")
         return 1
     except JVM_ERRORS:
-        _write_line(sys.stderr, "The router has stopped: its Spark JVM is gone; start it again.")
+        _write_line(sys.stderr, f"The router has stopped: {JVM_GONE}")
         return 1
     except OSError as error:
         if not error.filename:

@@ -19,6 +19,7 @@ from sinks.errors import BatchFailedError, PositionLostError, SinkError, SinkSto
 from sinks.outcomes import OUTCOME_SCHEMA, Outcome, WriteFailure, decode_outcome
 from sinks.progress import Progress
 from sinks.retries import PAUSE_SECONDS, retry_until_available
+from telemetry.spark_job import with_remedy
 
 Work = Callable[[Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
 """A `mapInArrow` function: takes a task's rows and yields one outcome per Kafka partition."""
@@ -75,7 +76,7 @@ class BatchWriter:
         try:
             self.progress.batches += 1
             self._write(batch)
-            self.progress.failure = None
+            self.progress.complete_batch()
         except SinkError as error:
             self.failure = error
             raise
@@ -121,7 +122,11 @@ class BatchWriter:
 
 
 def last_cause(text: str) -> str:
-    """The innermost cause of an error of the JVM or of a Python worker, in one line."""
+    """The innermost cause of an error of the JVM or of a Python worker, in one line, with a known remedy."""
+    return with_remedy(_innermost(text), text)
+
+
+def _innermost(text: str) -> str:
     lines = [line.strip() for line in text.splitlines() if line.strip()]
     # A worker's exception, whose last line names the cause, or a worker that could not start.
     python = [

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from kafkaio.failure_history import FailureHistory
 from sinks.outcomes import Counters
 from telemetry.health import Failure
 
@@ -31,6 +32,9 @@ class Progress:
     """Why the sink is not writing. Only a complete batch clears it; a restarted query proves nothing."""
     writing_since: float | None = None
     """When Python workers began their current attempt at a batch, by `clock`."""
+    history: FailureHistory = field(default_factory=FailureHistory)
+    starts: dict[int, int] = field(default_factory=dict)
+    """Where the latest query began, in the partitions that had records to store."""
     _logged_batches: int = 0
     _fresh: Counters = field(default_factory=Counters)
     _logged_at: float | None = None
@@ -39,6 +43,11 @@ class Progress:
         """Add the counters of one partition of a batch."""
         self.total.add(counters)
         self._fresh.add(counters)
+
+    def complete_batch(self) -> None:
+        """Record that a whole batch is stored."""
+        self.failure = None
+        self.history.passed()
 
     def fail(self, reason: str) -> None:
         """Record a failure; consecutive ones keep the time of the first."""

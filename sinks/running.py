@@ -32,6 +32,13 @@ from stores import StoreUrlError
 from telemetry.health import CachedCheck, Failure
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings
+from telemetry.spark_job import (
+    JVM_GONE,
+    NO_CONNECTOR,
+    REPORT_FATAL_ERRORS,
+    has_kafka_connector,
+    log_spark_errors,
+)
 
 STARTED = "SINK STARTED"
 """Printed to standard output once every sink's query is running."""
@@ -48,6 +55,7 @@ PYTHON_WORKERS: SparkSettings = {
 """Settings for sinks that use Spark's Python workers."""
 
 _SESSION: SparkSettings = {
+    **REPORT_FATAL_ERRORS,
     "spark.scheduler.mode": "FAIR",
     # Checkpoints are disposable. The default manager starts several processes for the files of each batch.
     "spark.sql.streaming.checkpointFileManagerClass": (
@@ -166,12 +174,12 @@ def _check_access(sources: Sequence[Source]) -> None:
 
 def explain_failure(error: Exception) -> str | None:
     """The cause of an expected failure of the whole process."""
-    if isinstance(error, KafkaIOError):
+    if isinstance(error, KafkaIOError | SinkError):
         return str(error)
     if isinstance(error, Py4JJavaError):
         return last_cause(str(error))
     if isinstance(error, _JVM_GONE):
-        return "its Spark JVM is gone; start it again."
+        return JVM_GONE
     if isinstance(error, OSError) and error.filename:
         return f"cannot use {error.filename}: {error.strerror}"
     return None
@@ -179,15 +187,17 @@ def explain_failure(error: Exception) -> str | None:
 
 @contextlib.contextmanager
 def job_session(name: str, *settings: SparkSettings) -> Iterator[SparkSession]:
-    """The process's Spark session, which stops when the block ends."""
-    # The job logs a query's failure in one line. Py4J would add a traceback, and Spark hundreds of lines.
+    """The process's Spark session, which stops when the block ends. Raises `SinkError` if it cannot read Kafka."""
+    # The job logs a query's failure in one line. Py4J would add a traceback.
     logging.getLogger("py4j").setLevel(logging.CRITICAL)
     builder = SparkSession.builder.appName(name).config(map=_SESSION)
     for one in settings:
         builder = builder.config(map=one)
     spark = builder.getOrCreate()
     try:
-        spark.sparkContext.setLogLevel("FATAL")
+        log_spark_errors(spark)
+        if not has_kafka_connector(spark):
+            raise SinkError(NO_CONNECTOR)
         yield spark
     finally:
         with contextlib.suppress(*_JVM_GONE):

@@ -11,10 +11,11 @@ from dataclasses import replace
 from functools import lru_cache
 
 from contracts import state_record
-from contracts.state_record import FailingCheck, SinkState
+from contracts.state_record import POSITION_CHECK, FailingCheck, SinkState
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka
 from kafkaio.clients import new_best_effort_producer
+from kafkaio.failure_history import FailureHistory, Report
 from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
 from sinks.observed import Watched
 from sluicemq.kafka.timeouts import round_trip
@@ -43,12 +44,25 @@ class StatusReporter:
         self._health = Health()
         self._drops = Growth()
         self._exit: list[FailingCheck] = []
+        self._history = FailureHistory()
+
+        def is_predecessor(report: Report) -> bool:
+            is_same_sink = isinstance(report, SinkState) and report.name == name
+            return is_same_sink and report.started_at_ms != self._state.started_at_ms
+
         producer = _shared_producer(kafka)
-        self._reporter = StateReporter(name, topic, lambda: producer, self._records)
+        self._reporter = StateReporter(
+            name,
+            topic,
+            lambda: producer,
+            self._records,
+            prepare=lambda: self._history.load(kafka, topic, is_predecessor),
+        )
         self._reporter.start()
 
     def watch(self, sink: Watched) -> None:
-        """Include this sink's checks from now on."""
+        """Include this sink's checks from now on. Call it before the sink runs."""
+        sink.supervisor.progress.history = self._history
         self._sink, self._health = sink, Health.of(sink.checks)
 
     def started(self) -> None:
@@ -58,6 +72,8 @@ class StatusReporter:
 
     def close(self, failure: str | None) -> None:
         """Report a clean stop, or why the sink exits."""
+        if failure and not self._batch_failure():  # which has been counted
+            self._history.failed(failure)
         self._exit = [FailingCheck("query", failure, epoch_ms())] if failure else []
         self._state = replace(self._state, state="failed" if failure else "stopped")
         self._reporter.stop(self._round_trip.limit(_FLUSH_SECONDS))
@@ -83,16 +99,27 @@ class StatusReporter:
         failure = self._sink.supervisor.progress.failure if self._sink else None
         return [FailingCheck("query", failure.reason, round(1_000 * (failure.since or 0)))] if failure else []
 
+    def _position_failure(self) -> list[FailingCheck]:
+        if self._sink is None or self._state.state == "stopped":
+            return []
+        supervisor = self._sink.supervisor
+        place = self._history.describe_position(supervisor.topic, supervisor.progress.starts)
+        return [FailingCheck(POSITION_CHECK, place, self._state.started_at_ms)] if place else []
+
     def _record(self, failing: list[FailingCheck]) -> tuple[bytes, bytes]:
         dropped = self._sink.supervisor.progress.dropped if self._sink else {}
+        failing = failing + self._position_failure()
+        last_failure = self._exit[0].reason if self._exit else self._history.last
         state = replace(
             self._state,
             at_ms=epoch_ms(),
-            restarts=self._sink.supervisor.restarts if self._sink else 0,
+            restarts=self._history.earlier_restarts + (self._sink.supervisor.restarts if self._sink else 0),
+            failures_in_a_row=self._history.in_a_row,
             store_id=self._sink.supervisor.store_id if self._sink else None,
             dropped={reason: count for reason, count in dropped.items() if count},
             dropped_per_s=self._drops.per_second(sum(dropped.values())),
             # Reasons quote libraries, which quote URLs; every user of the console can read them.
             failing=tuple(replace(one, reason=_URL_LOGIN.sub("***@", one.reason)) for one in failing),
+            last_failure=last_failure and _URL_LOGIN.sub("***@", last_failure),
         )
         return state_record.encode(state)

@@ -165,6 +165,11 @@ class Supervisor:
         )
         # Read the ends again: another sink may have written while this one waited for the store.
         check_ends(positions, log_ends(self.kafka, self.topic), self.topic, destination.remedy)
+        self.progress.starts = {
+            number: offset or 0
+            for number, offset in positions.items()
+            if (offset or 0) < partitions.get(number, 0)
+        }
         self.store_id = retry_until_available(self.verify, self._stopping, self.progress.fail)
         if problem := retry_until_available(destination.problem, self._stopping):
             _log.error("%s", problem)
@@ -231,6 +236,7 @@ class Supervisor:
         cause = last_cause(str(error))
         _log.error("the query failed: %s", cause)
         self.progress.fail(f"the query failed: {cause}")
+        self.progress.history.failed(cause)
         if ran_seconds > STEADY_SECONDS:
             self._failures = 0
             self._pauses.reset()

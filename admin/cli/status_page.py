@@ -73,6 +73,7 @@ class Page:
             *_connects(nodes),
             *_spools(nodes),
             *map(_integration, overview.integrations),
+            *_last_failures(overview, router),
         ]
         if len(versions) > 1:  # an upgrade is under way
             parts += [plain(f"version {version}: {listed(names)}") for version, names in versions.items()]
@@ -134,6 +135,18 @@ def _versions(nodes: Sequence[Node], routers: Sequence[RouterInstance]) -> dict[
         if version:
             found.setdefault(version, []).append(name)
     return found
+
+
+def _last_failures(overview: Overview, router: RouterDetails) -> list[Text]:
+    """Why jobs have restarted, unless a warning says so."""
+    reasons = {sink.name: sink.last_failure for sink in overview.sinks if sink.restarts}
+    if router.restarts:
+        reasons["the router"] = router.last_failure
+    return [
+        plain(f"last failure of {name}: {reason}")
+        for name, reason in reasons.items()
+        if reason and not any(reason.rstrip(".") in warning for warning in overview.warnings)
+    ]
 
 
 def _title(overview: Overview, versions: Iterable[str]) -> Text:

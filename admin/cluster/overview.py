@@ -71,6 +71,7 @@ class SinkSummary:
     seen_ms_ago: int
     restarts: int
     failing: tuple[FailingCheck, ...]
+    last_failure: str | None = None
 
 
 @dataclass(frozen=True)
@@ -195,6 +196,13 @@ def sinks_of(view: StateView) -> list[SinkSummary]:
             else sink.state
         )
         found.append(
-            SinkSummary(sink.name, state, round(1000 * seen.seconds_ago), sink.restarts, sink.failing)
+            SinkSummary(
+                sink.name,
+                state,
+                round(1000 * seen.seconds_ago),
+                sink.restarts,
+                sink.failing,
+                sink.last_failure,
+            )
         )
     return found

@@ -19,6 +19,7 @@ from contracts.state_record import (
     COMBINED,
     COORDINATOR,
     EDGE,
+    POSITION_CHECK,
     SESSION_SINK,
     FailingCheck,
     GatewayState,
@@ -182,6 +183,7 @@ def _of_routers(view: StateView) -> Iterator[Problem]:
             what = "has failed" if state.state == "failed" else f"is {state.state.replace('_', ' ')}"
             predicate = f"{what}: {state.last_failure}" if state.last_failure else what
             yield _problem(who, state.state, predicate, Cause.DOWN if active else Cause.NO_SERVICE)
+            yield from _failing(who, (one for one in state.failing if one.name == POSITION_CHECK))
         else:
             yield from _failing(who, state.failing)
     if not active and any(state.state == "standby" and seen.liveness == ALIVE for state, seen in routers):

@@ -33,6 +33,7 @@ from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.formats.text_files import read_text
 from sluicemq.kafka.errors import KafkaIOError
+from telemetry.spark_job import log_spark_errors
 
 ENDED = "REPLAY ENDED"
 """Printed on standard output when everything is written."""
@@ -131,7 +132,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             request.kafka, read=[source.subscriptions, *([] if request.archive else [source.publishes])]
         )
         with SparkSession.builder.appName("sluicemq-replay").getOrCreate() as spark:
-            spark.sparkContext.setLogLevel("FATAL")
+            log_spark_errors(spark)
             if command.checkpoint is not None:
                 for name in sorted(run_replay(spark, request, command.checkpoint)):
                     sys.stdout.write(f"wrote to {name}\n")

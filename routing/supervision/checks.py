@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 
 from contracts.sizing import ROUTES_PER_DEVICE, devices_for_heap
+from contracts.state_record import POSITION_CHECK
 from routing.supervision.router_stats import STANDBY
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
@@ -79,6 +80,14 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
             f" (--devices) to {round(devices, -4):,}, or else spark.driver.memory and spark.executor.memory"
         )
 
+    def slots() -> Failure | None:
+        return Failure(shortage) if (shortage := supervisor.stats.slot_shortage) else None
+
+    def position() -> Failure | None:
+        stats, starts = supervisor.stats, supervisor.plan.generation.starts or {}
+        place = stats.history.describe_position(supervisor.topics.publishes, starts)
+        return Failure(place) if place and stats.state != STANDBY else None
+
     def hooks() -> Failure | None:
         error = supervisor.hooks.error if supervisor.hooks else None
         return (
@@ -94,6 +103,8 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         "targets": targets,
         "rollover": rollover,
         "memory": memory,
+        "slots": slots,
+        POSITION_CHECK: position,
         "hooks": hooks,
         "drops": drops,
     }

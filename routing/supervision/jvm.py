@@ -13,6 +13,8 @@ from typing import Any
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
 from pyspark.sql import SparkSession
 
+from telemetry.spark_job import has_kafka_connector
+
 JVM_ERRORS = (Py4JError, ConnectionError, EOFError)
 """What a call raises when the JVM is gone."""
 _ANSWER_SECONDS = 5.0
@@ -27,6 +29,9 @@ class Jvm:
         self._view: Any = spark._jvm
         self._context = spark.sparkContext._jsc.sc()
         self._is_stopped = self._context.isStopped
+        self._profile = self._context.resourceProfileManager().defaultResourceProfile()
+        self.is_local = bool(self._context.isLocal())
+        self.has_kafka_connector = has_kafka_connector(spark)
         self.is_gone = False
         self._asked_at = math.inf
 
@@ -38,7 +43,11 @@ class Jvm:
     def heap_mib(self) -> int:
         """The smaller of its heap and that of the executors, which also hold the route table."""
         own = int(self._context.conf().getSizeAsMb("spark.driver.memory", "1g"))
-        return own if self._context.isLocal() else min(own, int(self._context.executorMemory()))
+        return own if self.is_local else min(own, int(self._context.executorMemory()))
+
+    def task_slots(self) -> int:
+        """How many tasks its present executors can run at once."""
+        return int(self._context.maxNumConcurrentTasks(self._profile))
 
     def is_alive(self) -> bool:
         """Whether the JVM and its SparkContext run; blocks while the JVM is frozen."""

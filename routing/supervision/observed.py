@@ -11,7 +11,7 @@ from contracts import drop_record
 from routing.supervision.checks import liveness_checks, readiness_checks, reported_checks
 from routing.supervision.jvm import Jvm
 from routing.supervision.metrics import PREFIX, last_progress
-from routing.supervision.router_stats import FAILED, STANDBY
+from routing.supervision.router_stats import STANDBY
 from routing.supervision.status_reporter import describe, router_reporter
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
@@ -37,8 +37,7 @@ def observed(
 
     def abort(reason: str) -> None:
         try:
-            supervisor.stats.last_failure = reason
-            supervisor.stats.enter(FAILED)
+            supervisor.stats.process_failed(reason)
             stop_reporting()
             sys.stderr.write(f"The router has stopped: {reason}\n")
             sys.stderr.flush()

@@ -34,6 +34,8 @@ BACKLOG_RECORDS = 1_000_000
 """A query that starts further behind needs a while to reach the markers at the log's end."""
 REMOVED_MS = 7 * 86_400_000
 """How long messages in `tbmq.msg.all` can have in-band routes to a removed target: its default retention."""
+LONGEST_BLOCK_SECONDS = 600.0
+"""A producer's wait for room in its buffer doubles up to this, or a long fan-out on a slow Kafka would never end."""
 SMALL_TABLE_ROUTES = 50_000
 """The driver reads a table up to this size itself, which spares eight Python processes and their start. A larger one
 would slow down Spark's planner, and stay in the heap a second time."""
@@ -61,7 +63,7 @@ class QueryPlan:
     """The sink's `client.id`. Spark shares one producer among queries with equal options and flushes all of it after
     each batch, so only a new id gets rid of records that cannot be delivered."""
     block_seconds: float = BLOCK_SECONDS
-    """That producer's wait for metadata. It changes only with the id, or Spark would make another producer."""
+    """That producer's wait for metadata or room. It changes only with the id, or Spark would make another producer."""
     source_ends: SourceOffsets | None = None
     """The end offsets of `tbmq.msg.all` just before the table was surveyed."""
     checkpoint: Path | None = None
@@ -129,6 +131,7 @@ class Planner:
         self._removals: dict[str, int] = {}
         self._quarantine = frozenset[str]()
         self._exact_guard = False
+        self._was_buffer_full = False
         self._refresh_at = 0.0
         self.targets = TargetWatch(kafka, topics)
 
@@ -238,7 +241,8 @@ class Planner:
         return False
 
     def avoid(self, failure: Failure) -> bool:
-        """Make later plans avoid a failure; False if no plan can."""
+        """Make later plans avoid a failure; False if no plan is sure to."""
+        self._was_buffer_full = failure.is_buffer_full
         with contextlib.suppress(RouteTableError):
             if failure.suspects and (missing := failure.suspects - self._source.existing_topics()):
                 _log.error(
@@ -298,7 +302,11 @@ class Planner:
         )
 
     def _with_new_producer(self, plan: QueryPlan) -> QueryPlan:
-        return replace(plan, producer_id=_new_producer_id(), block_seconds=block_seconds(self._kafka))
+        seconds = block_seconds(self._kafka)
+        if self._was_buffer_full:
+            self._was_buffer_full = False
+            seconds = max(seconds, min(2 * plan.block_seconds, LONGEST_BLOCK_SECONDS))
+        return replace(plan, producer_id=_new_producer_id(), block_seconds=seconds)
 
     def _to_pause(self, generation: Generation) -> frozenset[str]:
         announced = self._removed_after(epoch_ms()) & self.targets.existing

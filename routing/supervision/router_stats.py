@@ -14,6 +14,7 @@ from typing import Any
 
 from contracts.sizing import heap_for_routes
 from contracts.wall_clock import epoch_ms
+from kafkaio.failure_history import FailureHistory
 
 STARTING, STANDBY, RUNNING, ROLLING_OVER = "starting", "standby", "running", "rolling_over"
 WAITING, RESTARTING, FAILED, STOPPED = "waiting_for_kafka", "restarting", "failed", "stopped"
@@ -48,6 +49,9 @@ class RouterStats:
     """In the latest table."""
     is_out_of_memory: bool = False
     """Whether a query has failed for that since the last rollover that succeeded."""
+    slot_shortage: str | None = None
+    """Why Spark's task slots are too few, with the remedy."""
+    history: FailureHistory = field(default_factory=FailureHistory)
     _rollover_began_at: float = 0.0
 
     @property
@@ -100,8 +104,16 @@ class RouterStats:
     def query_ended(self, why: str) -> None:
         """Record a query failure that leads to a restart."""
         self.restarts += 1
+        self.history.failed(why)
         self.last_failure = why
         self.enter(RESTARTING)
+
+    def process_failed(self, why: str) -> None:
+        """Record why the router exits."""
+        if self.state not in (RESTARTING, FAILED):  # which have counted the failure
+            self.history.failed(why)
+        self.last_failure = why
+        self.enter(FAILED)
 
     def progressed(self, progress: Any, topic: str) -> None:
         """Record the end offsets from Spark's progress report for the last batch."""

@@ -11,6 +11,7 @@ from contracts import state_record
 from contracts.state_record import RouterState
 from contracts.wall_clock import epoch_ms
 from kafkaio.driver_writer import driver_writer
+from kafkaio.failure_history import Report
 from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
 from routing.supervision.supervisor import Supervisor
 from telemetry.growth import Growth
@@ -27,8 +28,30 @@ def router_reporter(supervisor: Supervisor, state: Callable[[], RouterState]) ->
         if present.is_active:
             yield state_record.ROUTER_KEY, value
 
+    def load_history() -> None:
+        own = state()
+        supervisor.stats.history.load(supervisor.kafka, topic, lambda report: _precedes(report, own))
+
     writer, topic = driver_writer(supervisor.kafka), supervisor.topics.states
-    return StateReporter("the router", topic, lambda: writer.producer, records, supervisor.stats.changed)
+    return StateReporter(
+        "the router", topic, lambda: writer.producer, records, supervisor.stats.changed, load_history
+    )
+
+
+def _precedes(report: Report, own: RouterState) -> bool:
+    """Without configured ids, a predecessor is a router of this host whose process has ended."""
+    if not isinstance(report, RouterState):
+        return False
+    if report.router_id == own.router_id:
+        return True
+    host, _, pid = report.router_id.rpartition("-")
+    if own.has_stable_id or report.has_stable_id or host != socket.gethostname():
+        return False
+    try:
+        os.getpgid(int(pid))
+    except (OSError, ValueError, OverflowError) as error:
+        return isinstance(error, ProcessLookupError)
+    return False
 
 
 def describe(
@@ -57,8 +80,9 @@ def describe(
             rollovers=stats.rollovers,
             postponed_rollovers=stats.postponed_rollovers,
             last_rollover_ms=stats.last_rollover_ms,
-            restarts=stats.restarts,
-            last_failure=stats.last_failure,
+            restarts=stats.history.earlier_restarts + stats.restarts,
+            last_failure=stats.last_failure or stats.history.last,
+            failures_in_a_row=stats.history.in_a_row,
             quarantine=tuple(sorted(plan.quarantine)),
             missing=tuple(sorted(plan.missing)),
             paused_downlinks=tuple(

@@ -39,12 +39,14 @@ from routing.failures import Failure
 from routing.report_log import ReportLog
 from routing.supervision.election import Election
 from routing.supervision.hooks_file import HooksFile
+from routing.supervision.jvm import JVM_ERRORS
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.overlap import Overlap, PreparedQuery
 from routing.supervision.planning import REFRESH_SECONDS, Planner, QueryPlan
 from routing.supervision.role import WARM_UP_SECONDS, RouterRole
-from routing.supervision.router_stats import FAILED, RUNNING, STOPPED, WAITING, RouterStats
+from routing.supervision.router_stats import RUNNING, STOPPED, WAITING, RouterStats
 from sluicemq.kafka.timeouts import Backoff, round_trip
+from telemetry.spark_job import JVM_GONE
 
 MAX_FAILURES = 5
 """Consecutive failures, with Kafka reachable, before the router exits."""
@@ -105,6 +107,8 @@ class Supervisor:
     stall: str | None = None
     """Set by the watchdog to the reason for a restart; cleared when the query has stopped."""
     stats: RouterStats = field(default_factory=RouterStats)
+    check_spark: Callable[[], str | None] = lambda: None
+    """As `Requirements.check`."""
     _announced: bool = False
     _failures: int = 0
     _stale_check_at: float = 0.0
@@ -142,15 +146,15 @@ class Supervisor:
         Raises:
             CheckpointError: The position is damaged or does not match Kafka.
             KafkaAccessError: Kafka rejects the router.
-            RouterFailedError: The query keeps failing.
+            RouterFailedError: The query keeps failing, or Spark cannot run it.
         """
         try:
             self._await_kafka(self.checkpoint)
+            self.stats.slot_shortage = self.check_spark()
             with self.heartbeats(), contextlib.closing(self._drain_barrier):
                 self._run()
         except BaseException as error:
-            self.stats.last_failure = str(error)
-            self.stats.enter(FAILED)
+            self.stats.process_failed(JVM_GONE if isinstance(error, JVM_ERRORS) else str(error))
             raise
         self.stats.enter(STOPPED)
 
@@ -203,6 +207,7 @@ class Supervisor:
 
     def _keep_warm(self) -> None:
         try:
+            self.stats.slot_shortage = self.check_spark()
             survey = self._planner.survey()
             if self.election.hears_active_router:  # otherwise a takeover has begun, and needs the task slots
                 self.keep_warm(QueryPlan(survey.shapes, survey=survey) if survey else QueryPlan())
@@ -230,6 +235,7 @@ class Supervisor:
                 return False
             if self.stall:
                 raise QueryError(self.stall)
+            self.stats.slot_shortage = self.check_spark()
             self._follow_role(query)
             if not self.election.is_won or self._stopping.is_set():
                 continue

@@ -1,8 +1,8 @@
 """Detects a hung router, restarts its query, and ends the process if that does not help (I16).
 
 It observes Kafka only and never calls the JVM, which may be what hangs. The router is *stalled* when Kafka accepts
-markers, they are not answered, and no downlink grows. A router with a backlog does not answer either, but it keeps
-writing, if only the answers to the coordinators' older probes.
+markers, they are not answered, no downlink grows, and it writes to no queue. A router with a backlog or a large fan-out
+does not answer either, but it keeps writing.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 
 from kafkaio import KafkaException
 from kafkaio.drain_barrier import DrainBarrier
+from routing.supervision.queue_watch import QueueWatch
 from routing.supervision.router_stats import STANDBY, WAITING
 from routing.supervision.supervisor import Supervisor
 from sluicemq.kafka.timeouts import round_trip
@@ -59,6 +60,7 @@ class Watchdog:
         self._reachable_at = clock()
         self._stopping = threading.Event()
         self._barrier = DrainBarrier(supervisor.kafka, supervisor.topics, self._stopping.is_set)
+        self._queues = QueueWatch(supervisor.kafka, supervisor.topics, self._stopping.is_set)
         self._round_trip = round_trip(supervisor.kafka)
         self._output: int | None = None
         self._quiet_since = clock()
@@ -120,13 +122,14 @@ class Watchdog:
                 self._answered()
                 return
             waited = self._clock() - began_at
+            is_queueing = self._queues.has_new_records(plan.skipped)
             output = self._barrier.output_size(plan.generation.resumed)
         except KafkaException as error:
             self._fail(f"Kafka is unavailable: {error.args[0].str()}")
             self._output = self.stalled = None  # a restart would not help
             return
         self._fail(f"a message has not come through the router within {waited:.0f} s")
-        if output != self._output or self._supervisor.stats.state == WAITING:
+        if is_queueing or output != self._output or self._supervisor.stats.state == WAITING:
             self._output, self._quiet_since, self.stalled = output, self._clock(), None
         else:
             self._escalate(self._clock() - self._quiet_since)
@@ -144,6 +147,7 @@ class Watchdog:
             self._abort(f"its watchdog failed: {error!r}")
 
     def _answered(self) -> None:
+        self._supervisor.stats.history.passed()
         self.has_started = True
         self.routing = self.stalled = self._output = None
         if self._starting_since is not None:

@@ -144,7 +144,7 @@ class ArchiveWriter:
             self.failure = BatchFailedError(last_cause(str(error)))
             raise self.failure from None
         self.progress.add(Counters(records=records))
-        self.progress.failure = None
+        self.progress.complete_batch()
 
 
 def check_begins(stored: Mapping[int, int], begins: Mapping[int, int]) -> None:

@@ -107,7 +107,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stderr.write(f"{error}\n")
         return 2
     except Exception as error:
-        if not (cause := str(error) if isinstance(error, SinkError) else explain_failure(error)):
+        if not (cause := explain_failure(error)):
             raise
         sys.stderr.write(f"The job has stopped: {cause}\n")
         return 1

@@ -14,7 +14,7 @@ from admin.stack.sink import Sinks
 from admin.stack.sink_announcement import announce_sinks
 from contracts.kafka_topics import KafkaTopics
 from sinks import job, running, status_reporter, supervision
-from sinks.errors import SinkFailedError
+from sinks.errors import BatchFailedError, SinkFailedError
 from sinks.progress import Progress
 from sinks.status_reporter import StatusReporter
 from sluicemq.kafka.errors import KafkaAccessError
@@ -58,6 +58,36 @@ def test_a_crash_at_startup_is_reported_without_secrets(cluster, session):
         assert "sluicemq-sink has exited: it crashed: RuntimeError: cannot open s3a://***@bucket" in warnings(
             reader
         )
+
+
+@pytest.mark.usefixtures("session")
+def test_a_missing_connector_is_reported_and_restarts_count_across_processes(cluster, monkeypatch):
+    monkeypatch.setattr(running, "has_kafka_connector", lambda _: False)
+    announce_sinks(cluster.bootstrap, TOPICS.states, Sinks(store="unused"), forget_others=True)
+    for _ in range(3):
+        assert job.main(["--kafka", cluster.bootstrap, "--store", "unused"]) == 1
+    with closing(StateReader(cluster.bootstrap, TOPICS.states)) as reader:
+        assert reader.wait()
+        assert "--properties-file spark-defaults.conf" in warnings(reader)
+        assert [state.restarts for state, _ in reader.view.sinks()] == [2]
+
+
+def test_repeated_failures_name_the_position_and_the_remedy(cluster, monkeypatch):
+    monkeypatch.setattr(supervision, "MAX_FAILURES", 0)
+    monkeypatch.setattr(supervision, "log_ends", lambda *_: {0: 3, 1: 9})
+    destination = MagicMock(positions=lambda _: {0: 3, 1: 7}, problem=lambda: None)
+    start = MagicMock(side_effect=BatchFailedError("java.lang.OutOfMemoryError: Java heap space"))
+    for _ in range(2):
+        supervisor = supervision.Supervisor(start, None, cluster.bootstrap, "log", lambda: destination)
+        reporter = StatusReporter(cluster.bootstrap, TOPICS.states, "archive")
+        reporter.watch(MagicMock(checks={}, supervisor=supervisor))
+        with pytest.raises(SinkFailedError) as raised:
+            supervisor.run()
+        reporter.close(str(raised.value))
+    with closing(StateReader(cluster.bootstrap, TOPICS.states)) as reader:
+        assert reader.wait()
+        assert "2 times on the records of log from partition 1 offset 7:" in warnings(reader)
+        assert "raise spark.driver.memory" in warnings(reader)
 
 
 def test_a_sink_of_the_stack_that_never_reports_becomes_a_warning(cluster):

@@ -7,6 +7,7 @@ import pytest
 from contracts.wall_clock import epoch_ms
 from kafkaio.metadata import Replicas
 from routing.errors import CheckpointError
+from routing.failures import Failure
 from routing.supervision.generations import Generation, Position
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.planning import Planner, QueryPlan
@@ -51,6 +52,15 @@ def cluster(monkeypatch):
 def router(cluster, tmp_path):
     cluster.position = Position(Generation(2, {0: 100}))
     return Router(tmp_path)
+
+
+def test_a_producer_waits_longer_each_time_that_its_buffer_stayed_full(router):
+    first, waits = router.plan.block_seconds, []
+    for error in ("BufferExhaustedException", "BufferExhaustedException", "another"):
+        router.planner.avoid(Failure(error))
+        router.restart()
+        waits.append(router.plan.block_seconds / first)
+    assert waits == [2, 4, 1]
 
 
 def test_a_restart_continues_after_the_last_commit_with_a_new_producer(cluster, router):

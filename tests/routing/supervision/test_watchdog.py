@@ -27,6 +27,8 @@ class Router:
         self.now, self.exits = 0.0, []
         self.barrier = MagicMock(**{"output_size.return_value": 7})
         monkeypatch.setattr("routing.supervision.watchdog.DrainBarrier", lambda *_: self.barrier)
+        self.queues = MagicMock(**{"has_new_records.return_value": False})
+        monkeypatch.setattr("routing.supervision.watchdog.QueueWatch", lambda *_: self.queues, raising=False)
         self.supervisor = Supervisor(
             None, None, "unused:9092", KafkaTopics(), path, str(path), query=object()
         )
@@ -96,6 +98,21 @@ def test_other_delays_fail_readiness_only(router, cause):
     router.run(3 * STALL_SECONDS)
     assert router.failing()[:2] == ([], ["routing"])
     assert (router.supervisor.stall, router.exits) == (None, [])
+
+
+def test_a_long_fan_out_is_no_stall(router):
+    router.queues.has_new_records.return_value = True
+    router.run(2 * START_SECONDS)
+    assert (router.supervisor.election.is_stuck, router.supervisor.stall, router.exits) == (False, None, [])
+
+
+def test_the_position_is_reported_from_the_second_failure_until_a_marker_passes(router):
+    router.supervisor.plan = QueryPlan(generation=Generation(2, {0: 5}))
+    for reported in ([], ["position"]):
+        router.supervisor.stats.query_ended("it broke")
+        assert router.failing()[2] == reported
+    router.run(1, answers=True)
+    assert router.failing() == ([], [], [])
 
 
 def test_without_a_gateway_a_running_query_is_enough(router):
