@@ -145,12 +145,21 @@ class Integration(ABC):
                     policy.restart(asyncio.get_running_loop().time())
                 self._clear()
 
-    async def _look_ahead(self) -> NoReturn:
-        """A window that is full of refused topics looks like an outage. Other topics behind it tell them apart."""
+    async def _look_ahead(self) -> None:
+        """A window that is full of refused topics looks like an outage. Other topics behind it tell them apart.
+
+        Returns to end the connection, if there are none.
+        """
+        receiver, policy, loop = self.session.receiver, self._policy, asyncio.get_running_loop()
         while True:
+            skipped = receiver.skipped
             await asyncio.sleep(RECONNECT_SECONDS)
-            if self._policy.wants_other_topics(asyncio.get_running_loop().time()):
-                self.session.receiver.look_ahead()
+            has_seen_all = receiver.is_looking_ahead and receiver.skipped - skipped < receiver.window
+            if has_seen_all and policy.wants_to_divert(loop.time()):
+                return
+            if policy.wants_other_topics(loop.time()):
+                receiver.look_ahead()
+                policy.is_looking_ahead = receiver.is_looking_ahead
 
     async def _keep_dead_letters(self) -> None:
         """A second session subscribes to them and acknowledges none, so that its Kafka topic lists them."""

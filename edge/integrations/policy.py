@@ -2,7 +2,7 @@
 
 After an unclear refusal, a topic's oldest message is a *suspect*. It is diverted only if it keeps failing while the
 target is *working*: the target has accepted a message that was sent after the latest suspect first failed. In an outage
-nothing is accepted, so nothing is diverted.
+nothing is accepted, so nothing is diverted. That proof expires: a success allows only a few diversions (`Allowance`).
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import math
 from dataclasses import dataclass
 
 from edge.integrations import retries
+from edge.integrations.allowance import Allowance
 from edge.integrations.refusals import Refusal, Scope
 from telemetry.integrations import IntegrationStats
 
@@ -67,11 +68,14 @@ class RefusalPolicy:
         self.attempts = 0
         """The callers number their attempts with it."""
         self.is_working = True
+        self.is_looking_ahead = False
+        """Whether the suspects will return on the next connection even if they are diverted."""
         self.recovered_at = -math.inf
         """When a suspect was last accepted."""
         self._suspects: dict[str, _Suspect] = {}
         self._earlier_suspects: dict[str, _Suspect] = {}
         self._diverted: dict[str, _Diversions] = {}
+        self._allowance = Allowance()
         self._is_failing = False
         self._needed = _FAILURES
         self._suspected_attempt = self._trials = 0
@@ -82,26 +86,27 @@ class RefusalPolicy:
     def restart(self, now: float) -> None:
         """The queue begins again, so the suspects will probably return."""
         self._earlier_suspects, self._suspects, self._restarted_at = self._suspects, {}, now
+        self.is_looking_ahead = False
         self._report_recovery()
 
     # outcomes
 
     def accepted(self, topic: str, attempt: int, now: float) -> None:
         """The target has accepted a topic's oldest message."""
-        if not self.is_working:
-            self.works(attempt)
+        self._works(attempt, now, may_grow=True)
         if self._diverted:
             self._diverted.pop(topic, None)
         if self._is_failing:
             if suspect := self._suspects.pop(topic, None):
                 self._needed = max(self._needed_failures(now), _LUCK * suspect.failures)
                 self.recovered_at = now
+                self._allowance.shrink()
             self._report_recovery()
 
-    def works(self, attempt: int) -> None:
-        """The target has accepted a message, possibly one that follows a suspect on its topic."""
-        if attempt > self._suspected_attempt:
-            self.is_working, self._trials = True, 0
+    def successor_accepted(self, topic: str, attempt: int, now: float) -> None:
+        """The target has accepted a message that follows a suspect, so it does not refuse the whole topic."""
+        refusal = self.last_refusal(topic)
+        self._works(attempt, now, may_grow=refusal is not None and refusal.scope.blames_message)
 
     def successor_failed(self, topic: str) -> None:
         """The target has refused a message that follows a suspect."""
@@ -120,13 +125,17 @@ class RefusalPolicy:
 
     def diverts(self, topic: str, attempt: int, refusal: Refusal, now: float) -> bool:
         """A topic's oldest message was refused alone. Returns whether to give it up; if not, it is a suspect."""
-        if refusal.scope is Scope.MESSAGE and not refusal.ends_connection:
+        is_believed = not self._allowance.is_spent or (self._is_overdue(now) and not self.is_looking_ahead)
+        is_invalid = refusal.scope is Scope.CONTENT and is_believed
+        if refusal.scope is Scope.MESSAGE or (is_invalid and not refusal.ends_connection):
+            if is_invalid:
+                self._use_allowance(now)
             self._suspects.pop(topic, None)
             self._report_recovery()
             return True
         count = self._diversions(topic, refusal, now)
         is_refused_topic = count >= _REFUSED_TOPIC and self._is_to_blame(topic, refusal)
-        if refusal.scope is not Scope.MESSAGE and not is_refused_topic:
+        if not is_invalid and not is_refused_topic:
             suspect = self._suspect(topic, attempt, refusal, now)
             is_to_blame = self._is_to_blame(topic, refusal)
             suspect.failures += is_to_blame
@@ -140,6 +149,7 @@ class RefusalPolicy:
                 self._report(refusal.text, topic)
                 return False
             count += suspect.has_failed_successor
+        self._use_allowance(now)
         self._suspects.pop(topic, None)
         self._diverted.pop(topic, None)  # reinserted, so the oldest comes first
         self._last_diversion = self._diverted[topic] = _Diversions(refusal, count + 1, now)
@@ -156,11 +166,13 @@ class RefusalPolicy:
         return known.refusal if known else None
 
     def refuses_unsent(self, topic: str, now: float) -> bool:
-        """Whether to divert a message without an attempt, which would end the connection once more."""
+        """Whether to divert a message without an attempt, which would end the connection once more. The caller must."""
         diverted = self._diverted.get(topic)
         if diverted is None or not diverted.refusal.ends_connection or not self.is_working:
             return False
-        return diverted.count >= _UNSENT_TOPIC and now - diverted.at < _UNSENT_SECONDS
+        if refuses := diverted.count >= _UNSENT_TOPIC and now - diverted.at < _UNSENT_SECONDS:
+            self._use_allowance(now)
+        return refuses
 
     def pause(self, now: float) -> float:
         """Before a suspect's next attempt. It stays short, because they may have to take turns."""
@@ -179,6 +191,8 @@ class RefusalPolicy:
             return None
         self._trials += 1
         self._next_trial_at = now + min(max(PATIENCE_SECONDS, now - suspect.since) / 2, _LONGEST_TRIAL_PAUSE)
+        if suspect.refusal.scope is Scope.CONTENT and self._trials % 2:
+            return -1  # the newest, because many in a row have been invalid
         return (self._trials - 1) % _SUCCESSORS
 
     def wants_other_topics(self, now: float) -> bool:
@@ -192,6 +206,26 @@ class RefusalPolicy:
             and not self._is_to_blame(topic, newest.refusal)
             and self._has_waited(newest, 0.75, now)
         )
+
+    def wants_to_divert(self, now: float) -> bool:
+        """Whether looking ahead must end for that."""
+        return self._is_overdue(now) and any(
+            one.refusal.scope is Scope.CONTENT for one in self._suspects.values()
+        )
+
+    def _is_overdue(self, now: float) -> bool:
+        """One invalid message a minute is diverted even in an outage, or a window full of them would never move."""
+        return now - self._allowance.used_at >= _MEMORY_SECONDS
+
+    def _works(self, attempt: int, now: float, *, may_grow: bool) -> None:
+        if attempt > self._suspected_attempt:
+            self.is_working, self._trials = True, 0
+            self._allowance.renew(now, may_grow=may_grow)
+
+    def _use_allowance(self, now: float) -> None:
+        if not self._is_sluicemq:
+            self._allowance.use(now)
+            self.is_working &= not self._allowance.is_spent
 
     def _suspect(self, topic: str, attempt: int, refusal: Refusal, now: float) -> _Suspect:
         if now - self._restarted_at > _MEMORY_SECONDS:
@@ -213,7 +247,7 @@ class RefusalPolicy:
 
     def _is_to_blame(self, topic: str, refusal: Refusal) -> bool:
         is_alone = len(self._suspects) == (topic in self._suspects)
-        return self.is_working or (refusal.scope is Scope.TOPIC and is_alone)
+        return self.is_working or (refusal.scope is Scope.TOPIC and is_alone and not self._allowance.is_spent)
 
     def _needed_failures(self, now: float) -> int:
         return self._needed if now - self.recovered_at < _LUCK_SECONDS else _FAILURES

@@ -86,6 +86,8 @@ class Receiver:
         self.window = window
         """The Receive Maximum for its connection."""
         self._kept_topics: set[str] | None = None
+        self.skipped = 0
+        """The messages that `look_ahead` has passed over."""
         self._earlier: dict[int, Message] = {}
         """By packet id, what earlier connections have left unacknowledged."""
         self._position: str | None = None
@@ -104,6 +106,11 @@ class Receiver:
     def held_bytes(self) -> int:
         """Of all messages that it has not released."""
         return self._held_bytes + self._qos_0_bytes
+
+    @property
+    def is_looking_ahead(self) -> bool:
+        """Whether `look_ahead` has taken effect."""
+        return self._kept_topics is not None
 
     @property
     def offset(self) -> int | None:
@@ -153,6 +160,7 @@ class Receiver:
         message = self._message(packet)
         if self._kept_topics is not None and packet.qos and packet.topic in self._kept_topics:
             connection.core.confirm_publish(packet.packet_id, KEEP_CODE)
+            self.skipped += 1
             return
         if packet.qos:
             if not self._hold(message):

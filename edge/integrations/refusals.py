@@ -21,8 +21,15 @@ class Scope(Enum):
     """The target, the topic or the message. The answers to other messages decide."""
     TOPIC = auto()
     """The topic, unless other topics fail too and none is accepted."""
+    CONTENT = auto()
+    """This message, unless many fail and none is accepted."""
     MESSAGE = auto()
     """This message, for good."""
+
+    @property
+    def blames_message(self) -> bool:
+        """Whether the answer says that another attempt is useless."""
+        return self in (Scope.CONTENT, Scope.MESSAGE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,10 +43,10 @@ class Refusal:
 
 
 _HTTP: dict[int, Scope] = {
-    HTTPStatus.BAD_REQUEST: Scope.MESSAGE,
-    HTTPStatus.CONFLICT: Scope.MESSAGE,
-    HTTPStatus.REQUEST_ENTITY_TOO_LARGE: Scope.MESSAGE,
-    HTTPStatus.UNPROCESSABLE_ENTITY: Scope.MESSAGE,
+    HTTPStatus.BAD_REQUEST: Scope.CONTENT,
+    HTTPStatus.CONFLICT: Scope.MESSAGE,  # a working target can answer so to a whole window of repeats
+    HTTPStatus.REQUEST_ENTITY_TOO_LARGE: Scope.CONTENT,
+    HTTPStatus.UNPROCESSABLE_ENTITY: Scope.CONTENT,
     HTTPStatus.PAYMENT_REQUIRED: Scope.TARGET,
     HTTPStatus.PROXY_AUTHENTICATION_REQUIRED: Scope.TARGET,
     HTTPStatus.REQUEST_TIMEOUT: Scope.TARGET,
@@ -58,8 +65,8 @@ _PUBACK: dict[int, Scope] = {
     ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR: Scope.UNCLEAR,
     ReasonCode.QUOTA_EXCEEDED: Scope.UNCLEAR,
     ReasonCode.NOT_AUTHORIZED: Scope.TOPIC,
-    ReasonCode.TOPIC_NAME_INVALID: Scope.MESSAGE,
-    ReasonCode.PAYLOAD_FORMAT_INVALID: Scope.MESSAGE,
+    ReasonCode.TOPIC_NAME_INVALID: Scope.CONTENT,
+    ReasonCode.PAYLOAD_FORMAT_INVALID: Scope.CONTENT,
     ReasonCode.PACKET_IDENTIFIER_IN_USE: Scope.TARGET,
 }
 
@@ -72,9 +79,9 @@ _DISCONNECT: dict[int | None, Scope] = {
     ReasonCode.NOT_AUTHORIZED: Scope.UNCLEAR,  # also an expired login
     ReasonCode.QUOTA_EXCEEDED: Scope.UNCLEAR,
     ReasonCode.RETAIN_NOT_SUPPORTED: Scope.UNCLEAR,
-    ReasonCode.TOPIC_NAME_INVALID: Scope.MESSAGE,
-    ReasonCode.PACKET_TOO_LARGE: Scope.MESSAGE,
-    ReasonCode.PAYLOAD_FORMAT_INVALID: Scope.MESSAGE,
+    ReasonCode.TOPIC_NAME_INVALID: Scope.CONTENT,
+    ReasonCode.PACKET_TOO_LARGE: Scope.CONTENT,
+    ReasonCode.PAYLOAD_FORMAT_INVALID: Scope.CONTENT,
 }
 """Any other code concerns the server, the session or a rate."""
 

@@ -105,7 +105,7 @@ class RetryQueue(Generic[Item]):
             self._policy.accepted(item.topic, item.attempt, now)
             self._resume(waiting, None)
         else:
-            self._policy.works(item.attempt)
+            self._policy.successor_accepted(item.topic, item.attempt, now)
             item.is_accepted = True
 
     def refused(self, item: Item, refusal: Refusal, now: float) -> None:
@@ -115,7 +115,7 @@ class RetryQueue(Generic[Item]):
             return
         waiting = self._set_aside.get(item.topic)
         if waiting is not None and not self._return(waiting, item):
-            if refusal.scope is not Scope.MESSAGE:
+            if not refusal.scope.blames_message:
                 self._policy.successor_failed(item.topic)
             return
         if self._policy.diverts(item.topic, item.attempt, refusal, now):

@@ -161,7 +161,7 @@ class WebhookIntegration(Integration):
             lane.queue.put_back(batch, refusal, now)
         elif len(batch) > 1:
             lane.batch_size = len(batch) // 2
-            lane.queue.put_back(batch, None if refusal.scope is Scope.MESSAGE else refusal, now)
+            lane.queue.put_back(batch, None if refusal.scope.blames_message else refusal, now)
         else:
             lane.queue.refused(batch[0], refusal, now)
 
@@ -185,7 +185,7 @@ class WebhookIntegration(Integration):
             return None
         scope = scope_of_status(response.status_code)
         seconds = retry_after(response.headers.get("retry-after", ""), time.time())
-        if seconds and scope is not Scope.MESSAGE:
+        if seconds and not scope.blames_message:
             self._not_before, scope = max(self._not_before, loop.time() + seconds), Scope.TARGET
         return Refusal(scope, self._describe(response))
 

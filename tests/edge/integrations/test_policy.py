@@ -158,7 +158,7 @@ def test_only_what_is_refused_is_affected(monkeypatch, kind, seed):
 CASES = [("webhook", 500), ("webhook", 404), ("3.1.1", CLOSE), ("5", Answer(PUBACK, 0x97))]
 
 
-@pytest.mark.parametrize(("kind", "answer"), CASES)
+@pytest.mark.parametrize(("kind", "answer"), [*CASES, ("webhook", 400)])
 @pytest.mark.parametrize(
     "messages",
     [
@@ -197,6 +197,52 @@ def test_a_long_outage_diverts_nothing_and_is_retried_gently(monkeypatch, kind, 
         world.answer = lambda _: None
         await world.within(60, lambda: not world.local.queue and world.stats.state == "running")
         assert not out.missing()
+
+    simulate(monkeypatch, 0, scenario)
+
+
+OF_CONTENT = [("webhook", 400), ("5", Answer(PUBACK, 0x99)), ("5", Answer(DISCONNECT, 0x99))]
+
+
+@pytest.mark.parametrize(("topics", "lucky"), [(1, 3), (1, 5), (10, None)])
+@pytest.mark.parametrize(("kind", "answer"), [*CASES[1:], *OF_CONTENT, ("5", Answer(PUBACK, 0x87))])
+def test_many_refusals_without_a_success_are_an_outage(monkeypatch, kind, answer, topics, lucky):
+    """Whatever the answer blames, and although the target accepts one `lucky` message."""
+
+    async def scenario(world):
+        out, seen = Traffic(world, world.local, world.remote, "out"), set()
+
+        def failing(packet):
+            is_new = packet.payload not in seen
+            seen.add(packet.payload)
+            return None if is_new and len(seen) == lucky else answer
+
+        world.answer = failing
+        await world.start(kind)
+        for number in range(130):
+            out.send(number % topics)
+            await asyncio.sleep(2)
+        assert len(out.diverted) <= 16
+        assert world.stats.state == "retrying"
+        world.answer = lambda _: None
+        await world.within(60, lambda: not world.local.queue)
+        assert set(out.missing()) <= out.diverted
+
+    simulate(monkeypatch, 0, scenario)
+
+
+@pytest.mark.parametrize(("count", "seconds"), [(WINDOW - 1, 120), (WINDOW + 10, 600)])
+@pytest.mark.parametrize(("kind", "answer"), OF_CONTENT[:2])
+def test_a_run_of_invalid_messages_does_not_block_the_only_topic(monkeypatch, kind, answer, count, seconds):
+    async def scenario(world):
+        out, world.answer = Traffic(world, world.local, world.remote, "out"), refusing(answer)
+        out.send("a", count, is_bad=True)
+        out.send("a", 3)
+        await world.start(kind)
+        await world.within(seconds, lambda: not world.local.queue)
+        assert (out.missing(), len(out.diverted)) == ([], count)
+        assert len(world.dead_letters) <= count + 1  # one can repeat after looking ahead
+        out.check_order(may_overtake=True)
 
     simulate(monkeypatch, 0, scenario)
 
