@@ -14,6 +14,7 @@ from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position
 from contracts.persisted_record import MESSAGE_BYTES
 from stores import stored_headers
+from telemetry.drop_ranking import DropRanking
 
 __all__ = [
     "DEFAULT_LIMITS",
@@ -131,6 +132,9 @@ class StoreCounts:
 
 class Store(Protocol):
     """A store of persistent sessions."""
+
+    drops: DropRanking
+    """Whose messages this object has dropped, by the reasons of `SinkState.dropped`."""
 
     @property
     def operations(self) -> int:

@@ -48,6 +48,7 @@ from stores.redis_replies import (
     decode_position,
 )
 from stores.redis_requirements import unmet_requirement
+from telemetry.drop_ranking import DropRanking
 
 _WRITE = (files("stores") / "write_batch.lua").read_text()
 _READ = (files("stores") / "read.lua").read_text()
@@ -85,6 +86,7 @@ class RedisStore(Store):
         self._limits = limits
         self._clock = clock
         self._operations = self._expired = self._discarded = 0
+        self.drops = DropRanking()
         self._emptied: Counter[int] = Counter()
         """By partition, the lines of `seen` that it has emptied since it last replaced that hash."""
         self._lock = Lock()
@@ -136,7 +138,8 @@ class RedisStore(Store):
                 else:
                     break
         if outcome == b"written":
-            dropped, expired, discarded, commands = details
+            dropped, expired, discarded, commands, drops = details
+            self.drops.extend((name.decode(), reason.decode(), count) for name, reason, count in drops)
             with self._lock:
                 self._expired += expired
                 self._discarded += discarded
@@ -230,6 +233,7 @@ class RedisStore(Store):
                 dropped, commands = self._client.eval(_DROP_EXPIRED, 2, key, _expiries_key(key), before)
                 self._issued(commands)
                 gone += dropped
+                self.drops.add(key.split(b":", 3)[3].decode(errors="replace"), "ttl", dropped)
         return gone
 
     @override

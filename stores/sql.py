@@ -7,7 +7,7 @@ Schema: docs/persistence.md.
 from __future__ import annotations
 
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from threading import Lock
@@ -46,9 +46,11 @@ from stores.port import (
     StoredMessage,
     WaitingCounts,
 )
+from stores.sql_counts import count_below
 from stores.sql_limit import QueueLimit, overflow_of
 from stores.sql_pages import read_page, read_queues
 from stores.tables import MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
+from telemetry.drop_ranking import KEPT, DropRanking
 
 Rows = list[dict[str, Any]]
 
@@ -71,6 +73,7 @@ class SqlStore(Store):
         self._limits = limits
         self._clock = clock
         self._operations = self._expired = self._discarded = 0
+        self.drops = DropRanking()
         self._lock = Lock()
         event.listen(engine, "before_cursor_execute", self._issued)
 
@@ -115,16 +118,22 @@ class SqlStore(Store):
                 limit = QueueLimit(connection, partition, self._limits.messages)
                 if dropped := limit.settle(batch.clients):
                     of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
-                    connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped))
+                    connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped.total()))
                 discarded = self._write_changes(connection, partition, batch.clients)
                 expired = limit.trim(batch.clients, int(self._clock() * 1000))
         except exc.IntegrityError as error:
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
         with self._lock:
-            self._expired += expired
-            self._discarded += discarded
-        return dropped
+            self._expired += expired.total()
+            self._discarded += discarded.total()
+        for reason, counts in (
+            ("queue_limit", dropped),
+            ("message_expiry", expired),
+            ("session_ended", discarded),
+        ):
+            self.drops.extend((name, reason, count) for name, count in counts.items())
+        return dropped.total()
 
     @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
@@ -197,9 +206,13 @@ class SqlStore(Store):
 
     @override
     def drop_expired(self, now: float | None = None) -> int:
-        before = int(self._since_ms(now))
+        is_old = MESSAGES.c.stored_at_ms < int(self._since_ms(now))
+        by_client = select(MESSAGES.c.client_id, func.count()).where(is_old).group_by(MESSAGES.c.client_id)
         with self._translating_errors(), sql_engine.begin_slow(self._writer) as connection:
-            return connection.execute(delete(MESSAGES).where(MESSAGES.c.stored_at_ms < before)).rowcount
+            most = connection.execute(by_client.order_by(func.count().desc()).limit(2 * KEPT)).all()
+            deleted = connection.execute(delete(MESSAGES).where(is_old)).rowcount if most else 0
+        self.drops.extend((name, "ttl", count) for name, count in most)
+        return deleted
 
     @override
     def counts(self) -> StoreCounts:
@@ -226,17 +239,18 @@ class SqlStore(Store):
 
     def _write_changes(
         self, connection: Connection, partition: int, clients: Mapping[str, ClientChanges]
-    ) -> int:
-        """Apply changes in the order that `ClientChanges` requires. Returns how many messages were discarded."""
-        counted: Rows = []
-        uncounted: Rows = []
+    ) -> Counter[str]:
+        """Apply changes in the order that `ClientChanges` requires. Counts the discarded messages by client id."""
+        counted: dict[str, int] = {}
+        cleared: Rows = []
         gone: Rows = []
         received: Rows = []
         added: Rows = []
         now = int(self._clock() * 1000)
         for client_id, changes in clients.items():
             if changes.cleared is not None:
-                cleared = counted if changes.counts_cleared else uncounted
+                if changes.counts_cleared:
+                    counted[client_id] = changes.cleared
                 cleared.append({"client": client_id, "offset": changes.cleared})
             gone += [{"client": client_id, "offset": offset} for offset in changes.deleted | changes.received]
             key = {"kafka_partition": partition, "client_id": client_id}
@@ -245,16 +259,14 @@ class SqlStore(Store):
                 headers = stored_headers.encode(message.headers)
                 row = {"log_offset": offset, "stored_at_ms": now, "headers": headers, "value": message.value}
                 added.append(key | row | {"expires_at_ms": expires_at_ms(message.headers)})
-        discarded = 0
         for table in (MESSAGES, RECEIVED):
             of_client = delete(table).where(
                 table.c.kafka_partition == partition, table.c.client_id == bindparam("client")
             )
             _execute(connection, of_client.where(table.c.log_offset == bindparam("offset")), gone)
-            clearing = of_client.where(table.c.log_offset < bindparam("offset"))
-            deleted = _execute(connection, clearing, counted)
-            discarded += deleted if table is MESSAGES else 0
-            _execute(connection, clearing, uncounted)
+            if table is MESSAGES:
+                discarded = count_below(connection, partition, "log_offset", counted)
+            _execute(connection, of_client.where(table.c.log_offset < bindparam("offset")), cleared)
         _execute(connection, insert(RECEIVED), received)
         _execute(connection, insert(MESSAGES), added)
         return discarded
@@ -273,8 +285,9 @@ class SqlStore(Store):
             raise StoreUnavailableError(self._shown_url, sql_engine.reason(error)) from error
 
 
-def _execute(connection: Connection, statement: Any, rows: Rows) -> int:
-    return connection.execute(statement, rows).rowcount if rows else 0
+def _execute(connection: Connection, statement: Any, rows: Rows) -> None:
+    if rows:
+        connection.execute(statement, rows)
 
 
 def _lock_position(connection: Connection, partition: int) -> int | None:

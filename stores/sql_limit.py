@@ -6,7 +6,8 @@ statement can make PostgreSQL scan the whole table (measured: 49 s for one batch
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from sqlalchemy import (
@@ -32,6 +33,7 @@ from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges
 from stores.client_keys import long_client_id
 from stores.expiry import SOON_MS
+from stores.sql_counts import count_below
 from stores.stored_headers import shared_marker
 from stores.tables import MESSAGES, OVERFLOWS, RECEIVED
 
@@ -54,9 +56,9 @@ class QueueLimit:
     def __init__(self, connection: Connection, partition: int, messages: int) -> None:
         self._connection, self._partition, self._messages = connection, partition, messages
 
-    def settle(self, clients: Mapping[str, ClientChanges]) -> int:
-        """Apply the events to the overflows. Returns how many messages are dropped."""
-        dropped, over, changed = 0, [], []
+    def settle(self, clients: Mapping[str, ClientChanges]) -> Counter[str]:
+        """Apply the events to the overflows. Returns how many messages are dropped, by client id."""
+        dropped, over, changed = Counter[str](), [], []
         for client_id, overflow in self._overflows([name for name, one in clients.items() if one.has_events]):
             changes = clients[client_id]
             finished = self._count_trimmed(client_id, overflow, changes.deleted | changes.received)
@@ -65,7 +67,7 @@ class QueueLimit:
             else:  # the session's owner returns shared messages to their groups
                 ended = overflow.settled(finished, changes.settlement._replace(dropped=overflow.mark))
                 rest, count = None, 0 if overflow.shared else ended[1]
-            dropped += count
+            dropped[client_id] = count
             if rest is None:
                 over.append({"client": client_id})
             elif rest != overflow:
@@ -79,24 +81,34 @@ class QueueLimit:
             self._connection.execute(delete(OVERFLOWS).where(self._of_client(OVERFLOWS)), over)
         if changed:
             self._connection.execute(update(OVERFLOWS).where(self._of_client(OVERFLOWS)), changed)
-        return dropped
+        return +dropped
 
-    def trim(self, changes: Mapping[str, ClientChanges], now_ms: int) -> int:
-        """Shorten the changed queues to the limit. Returns how many expired messages that has deleted."""
+    def trim(self, changes: Mapping[str, ClientChanges], now_ms: int) -> Counter[str]:
+        """Shorten the changed queues to the limit. Returns how many expired messages that has deleted, by client id."""
         if skipped := [
             _client(name) | {"below": one.trim_below} for name, one in changes.items() if one.trim_below
         ]:
             self._move_to_overflow(MESSAGES.c.log_offset < bindparam("below"), skipped)
         clients = [_client(name) for name, one in changes.items() if one.added]
         if not clients:
-            return 0
-        expired = 0
+            return Counter()
+        expired = Counter[str]()
         expiring = select(MESSAGES.c.log_offset).filter_by(kafka_partition=self._partition)
         if self._connection.scalar(select(expiring.where(MESSAGES.c.expires_at_ms.is_not(None)).exists())):
-            expired = self._delete(self._is_expiring_excess(now_ms), clients)
+            expired = self._delete_expired([one["client"] for one in clients], now_ms)
             self._move_to_overflow(self._is_expiring_excess(now_ms + SOON_MS), clients)
         self._move_to_overflow(self._is_old_excess(), clients)
         return expired
+
+    def _delete_expired(self, clients: Iterable[str], now_ms: int) -> Counter[str]:
+        def count(names: Iterable[str]) -> Counter[str]:
+            bounds = dict.fromkeys(names, now_ms + 1)
+            return count_below(self._connection, self._partition, "expires_at_ms", bounds)
+
+        before = count(clients)
+        if before and self._delete(self._is_expiring_excess(now_ms), list(map(_client, before))):
+            return before - count(before)
+        return Counter()
 
     def _overflows(self, clients: Sequence[str]) -> Iterator[tuple[str, Overflow]]:
         of_partition = select(OVERFLOWS).filter_by(kafka_partition=self._partition)

@@ -19,7 +19,8 @@
 --       and three counted lists: deleted, received, added, where
 --       an added message takes four values: offset, expiry (ms, '-' for none), headers, value;
 --       then whether seen is replaced (1 or 0), and (client id, line) for each line to write there.
--- Returns: 'written', messages dropped, expired and discarded, commands issued; or 'stale' and the stored position;
+-- Returns: 'written', messages dropped, expired and discarded, commands issued, and a list of (client id, reason,
+--          count); or 'stale' and the stored position;
 --          or 'unfinished' and the clients to include;
 --          or 'unindexed' if an earlier release has stored messages without their expiries.
 
@@ -94,7 +95,14 @@ end
 
 local dropped, expired, discarded = 0, 0, 0
 local has_overflows = call('EXISTS', overflowing) == 1
-local to_settle = {}
+local to_settle, drops = {}, {}
+
+local function noted(queue, reason, count)
+  if count > 0 then
+    table.insert(drops, {queue.id, reason, count})
+  end
+  return count
+end
 
 local function load_overflow(queue)
   local fields = has_overflows and call('HMGET', queue.overflow_key, 'first', 'last', 'total', 'unsettled', 'shared_from')
@@ -132,7 +140,7 @@ local function settle(queue)
   local function is_current(mark) return mark.last == overflow.last and mark.total == overflow.total end
   local unsettled = math.max(overflow.unsettled - math.max(queue.finished - queue.released, 0), 0)
   overflow.unsettled = has(queue.dropped) and math.min(unsettled, overflow.total - queue.dropped.total) or unsettled
-  dropped = dropped + unsettled - overflow.unsettled
+  dropped = dropped + noted(queue, 'queue_limit', unsettled - overflow.unsettled)
   if is_current(queue.dropped) then
     overflow.shared_from = nil
   end
@@ -174,7 +182,7 @@ end
 
 -- Enforces the limit. The work is proportional to the excess.
 local function trim(queue, messages, expiries)
-  local excess = call('XLEN', messages) - limit
+  local excess, expired_before = call('XLEN', messages) - limit, expired
   while excess > 0 do
     local first = call('ZRANGEBYSCORE', expiries, '-inf', soon, 'WITHSCORES', 'LIMIT', 0, excess)
     if #first == 0 then
@@ -191,6 +199,7 @@ local function trim(queue, messages, expiries)
     end
     call('ZREMRANGEBYRANK', expiries, 0, #first / 2 - 1)
   end
+  noted(queue, 'message_expiry', expired - expired_before)
   if excess > 0 then
     trim_oldest(queue, messages, expiries, call('XRANGE', messages, '-', '+', 'COUNT', excess))
   end
@@ -232,7 +241,7 @@ for key = 5, #KEYS, 4 do
   end
   if cleared ~= '-' then
     local deleted = call('XTRIM', messages, 'MINID', cleared)
-    discarded = discarded + (counts_cleared and deleted or 0)
+    discarded = discarded + noted(queue, 'session_ended', counts_cleared and deleted or 0)
     call('ZREMRANGEBYSCORE', received, '-inf', '(' .. cleared)
     call('DEL', expiries) -- every message before the position is older than the event
     expires = false
@@ -295,4 +304,4 @@ for line = at + 1, #ARGV, 2 do
 end
 local remaining = unfinished_end == ends and '' or clients
 call('HSET', position, 'next', ends, 'marks', marks, 'repeats', '', 'unfinished_clients', remaining)
-return {'written', dropped, expired, discarded, commands}
+return {'written', dropped, expired, discarded, commands, drops}

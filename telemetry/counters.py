@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Literal
+
+from telemetry.drop_ranking import DropRanking
 
 DROPPED = (
     "dropped_publishes",
@@ -146,17 +149,23 @@ class Counters:
     """Connections that lost their session because their edge did not release it in time."""
     expired_leases: int = 0
     """Edges declared lost because their lease expired."""
+    ranking: DropRanking = field(default_factory=DropRanking, compare=False, repr=False)
+    """Whose messages were dropped."""
 
-    def drop_shared(self, *, no_member: int = 0, unreachable: int = 0, sent: int = 0) -> None:
-        """Count dropped messages of share groups, by reason and in total."""
-        self.shared_dropped_no_member += no_member
-        self.shared_dropped_unreachable += unreachable
-        self.shared_dropped_sent += sent
-        self.shared_dropped += no_member + unreachable + sent
+    def drop(self, counter: str, name: str, count: int = 1) -> None:
+        """Count messages of a client or a share group in one of `DROPPED`."""
+        setattr(self, counter, getattr(self, counter) + count)
+        self.ranking.add(name, counter, count)
+
+    def drop_shared(self, reason: Literal["no_member", "unreachable", "sent"], groups: Iterable[str]) -> None:
+        """Count one dropped message for each share group given, by reason and in total."""
+        for group in groups:
+            self.drop(f"shared_dropped_{reason}", group)
+            self.shared_dropped += 1
 
     def as_dict(self) -> dict[str, int]:
         """All counters by name."""
-        return asdict(self)
+        return {one.name: getattr(self, one.name) for one in fields(self) if one.name != "ranking"}
 
 
 def dropped(counters: Mapping[str, int]) -> int:

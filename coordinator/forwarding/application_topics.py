@@ -63,13 +63,14 @@ class ApplicationTopics:
                 floors = {one.client_id: one.floor for one, _ in batch if one.floor is not None}
                 if behind := {name: floor for name, floor in floors.items() if floor < ends[name]}:
                     with suppress(KafkaException, KafkaIOError):
-                        self._counters.dropped_retention += await asyncio.to_thread(self._deleted, behind)
+                        for name, count in (await asyncio.to_thread(self._deleted, behind)).items():
+                            self._counters.drop("dropped_retention", name, count)
 
-    def _deleted(self, floors: Mapping[str, int]) -> int:
+    def _deleted(self, floors: Mapping[str, int]) -> dict[str, int]:
         """How many records retention has deleted before these clients have read them."""
-        by_topic = {(self._topics.application(client_id), 0): floor for client_id, floor in floors.items()}
-        starts = Offsets(self._kafka, timeout=_EXISTING).starts_of(by_topic)
-        return sum(max(start - by_topic[partition], 0) for partition, start in starts.items())
+        owners = {(self._topics.application(client_id), 0): client_id for client_id in floors}
+        starts = Offsets(self._kafka, timeout=_EXISTING).starts_of(owners)
+        return {owners[one]: max(start - floors[owners[one]], 0) for one, start in starts.items()}
 
     def _ends(self, clients: Collection[str], new: Collection[str]) -> dict[str, int]:
         self._create(new)

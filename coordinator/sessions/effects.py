@@ -82,9 +82,10 @@ class Return:
     messages: Sequence[Message]
     dropped_sent: Sequence[Message] = ()
     """Those that cannot return, because they may have been sent at QoS 2. A DEVICE's are completed too."""
-    dropped_without_topic: int = 0
+    dropped_without_topic: Sequence[str] = ()
+    """The group of each one whose group has no Kafka topic."""
     discarded: int = 0
-    """For the counters: those whose group has no Kafka topic, and an ended session's other messages."""
+    """For the counters: an ended session's other messages."""
     has_more: bool = False
     """Whether stored messages of an ended DEVICE return later. The sink must then not count its queue as lost."""
 

@@ -137,8 +137,9 @@ class Transactions:
         for returned in returns:
             counters = self._context.counters
             counters.shared_returned += len(returned.messages)
-            counters.drop_shared(sent=len(returned.dropped_sent), unreachable=returned.dropped_without_topic)
-            counters.dropped_session_ended += returned.discarded
+            counters.drop_shared("sent", (one.filter for one in returned.dropped_sent))
+            counters.drop_shared("unreachable", returned.dropped_without_topic)
+            counters.drop("dropped_session_ended", returned.client_id, returned.discarded)
 
     def _offset(self, owned: OwnedPartition) -> TopicPartition:
         census = session_census.encode(owned.ownership.census)

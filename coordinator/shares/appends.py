@@ -37,8 +37,8 @@ class Appended:
     """Collects the delivery reports of one batch."""
 
     queued: list[Queued] = field(default_factory=list)
-    dropped: int = 0
-    """Deliveries for an unavailable downlink."""
+    dropped: list[str] = field(default_factory=list)
+    """The group of each delivery for an unavailable downlink."""
     error: KafkaError | None = None
 
     def reported(self, error: KafkaError | None, _record: Message) -> None:

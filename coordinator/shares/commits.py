@@ -69,14 +69,14 @@ class Commits:
         self._background: _Background | None = None
         self._due_at, self._checked_at = math.inf, clock()
 
-    def commit(self, batch: _Batch, decided: Decided) -> int:
-        """Write decisions with their state. Returns how many deliveries were dropped for an unavailable downlink.
+    def commit(self, batch: _Batch, decided: Decided) -> list[str]:
+        """Write decisions with their state. Returns what `Records.write` does.
 
         Raises:
             MembersChangedError: Nothing was written; decide again.
         """
         self._collect(batch)
-        downlinks, dropped = self._records.downlinks(decided), 0
+        downlinks, dropped = self._records.downlinks(decided), list[str]()
         deliveries = [write for _, writes in decided for write in writes if isinstance(write, Deliver)]
         checkpoints = [partition.checkpoint() for partition, _ in decided]
 

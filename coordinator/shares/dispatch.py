@@ -150,7 +150,7 @@ class Dispatch:
     """Groups with parked messages."""
     strategies: Strategies = field(default_factory=Strategies)
     """Choose among online members."""
-    dropped: int = 0
+    dropped: list[str] = field(default_factory=list)
     """Messages that the last `plan` found no member for."""
     unreadable: int = 0
     """The number of invalid records."""
@@ -186,7 +186,7 @@ class Dispatch:
     def plan(self, members_of: MembersOf, nodes: Nodes = None) -> list[Write]:
         """Choose members for the pending messages. Call `planned` once the writes are durable."""
         self._begin()
-        self.dropped = 0
+        self.dropped = []
         writes: list[Write] = []
         choices: dict[tuple[str, int], _Choice] = {}
         for message in self.pending:
@@ -205,7 +205,7 @@ class Dispatch:
                     writes.append(Mark(message.group, True))
                 writes.append(Park(message, self._number()))
             else:
-                self.dropped += 1
+                self.dropped.append(message.group)
         return writes
 
     def give(
@@ -227,9 +227,9 @@ class Dispatch:
             writes.append(Mark(group, False))
         return writes
 
-    def take_dropped(self) -> int:
-        """How many messages the last `plan` found no member for."""
-        dropped, self.dropped = self.dropped, 0
+    def take_dropped(self) -> list[str]:
+        """The group of each message that the last `plan` found no member for."""
+        dropped, self.dropped = self.dropped, []
         return dropped
 
     def planned(self) -> None:

@@ -186,7 +186,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
                 planned = self._plan([one for one, _ in planned])
         self._planned(planned, dropped)
 
-    def _planned(self, planned: Decided, dropped: int) -> None:
+    def _planned(self, planned: Decided, dropped: list[str]) -> None:
         """The writes are durable, except for `dropped` deliveries."""
         counters, delivered = self._context.counters, 0
         for one, writes in planned:
@@ -196,9 +196,9 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             one.due.update(parked)  # messages parked only to keep the order are delivered next
             counters.shared_parked += len(parked)
             delivered += sum(isinstance(write, Deliver) for write in writes)
-            counters.drop_shared(no_member=one.dispatch.take_dropped())
-        counters.shared_deliveries += delivered - dropped
-        counters.drop_shared(unreachable=dropped)
+            counters.drop_shared("no_member", one.dispatch.take_dropped())
+        counters.shared_deliveries += delivered - len(dropped)
+        counters.drop_shared("unreachable", dropped)
 
     def _reachable(self, groups: Iterable[str]) -> Collection[str]:
         """The nodes with online members of these groups that are responsive and can be written to."""
@@ -218,7 +218,9 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             if is_abandoned(members):
                 queue = backlogs.read(name)
                 self._commit_given(partition, partition.dispatch.give(name, [], None, True), batch)
-                self._context.counters.drop_shared(no_member=len(queue.messages) + len(queue.unread))
+                self._context.counters.drop_shared(
+                    "no_member", [name] * (len(queue.messages) + len(queue.unread))
+                )
             elif (to := receiver(members)) is not None and not _postpone(partition, name, to, until):
                 self._give(partition, name, backlogs, batch)
 
@@ -239,7 +241,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
                 return
 
     def _commit_given(self, partition: DispatchedPartition, writes: list[Write], batch: _Batch) -> None:
-        self._context.counters.drop_shared(unreachable=self._commits.commit(batch, [(partition, writes)]))
+        self._context.counters.drop_shared("unreachable", self._commits.commit(batch, [(partition, writes)]))
         partition.dispatch.given()
 
 

@@ -44,13 +44,13 @@ class Records:
         downlinks: dict[str, KafkaTopic | None],
         on_delivery: OnDelivery | None = None,
         on_queued: Callable[[DispatchedPartition, Deliver], OnDelivery] | None = None,
-    ) -> int:
-        """Write decisions. Returns how many deliveries were dropped for an unavailable downlink (I11).
+    ) -> list[str]:
+        """Write decisions. Returns the group of each delivery dropped for an unavailable downlink (I11).
 
         `on_queued` makes the callback of a delivery into a session, and `on_delivery` is that of other messages.
         """
         writer.watch(self._destinations, filter(None, downlinks.values()))
-        dropped, persisted = 0, self.topics.persisted
+        dropped, persisted = [], self.topics.persisted
         for partition, writes in decided:
             number, source, key = partition.number, partition.dispatch.state.source, b"%d" % partition.number
             for write in writes:
@@ -66,7 +66,7 @@ class Records:
                     )
                     continue
                 if (topic := downlinks[write.member.node]) is None:
-                    dropped += 1
+                    dropped.append(message.group)
                     continue
                 if message.offset is None:
                     headers = shared_record.encode_headers(message.headers, number, write.sequence, client_id)

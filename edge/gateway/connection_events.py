@@ -148,7 +148,9 @@ class ConnectionEvents:
         self._drain_budget += self._draining.pop(connection, 0)
         if connection.core.queued:  # a share group takes back its own, which have a tag
             unsent = (one for one in connection.core.session.outbound.unfinished() if not one.packet_id)
-            self._counters.dropped_disconnected += sum(one.message.tag is None for one in unsent)
+            self._counters.drop(
+                "dropped_disconnected", connection.client_id, sum(one.message.tag is None for one in unsent)
+            )
         if self._rates is not None:
             self._rates.ended(connection)
         if self._access is not None:

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from contracts.client_drops import shortened
 from contracts.overflow import Overflow
 from contracts.persisted_record import Event, EventKind
 from stores import Limits
@@ -30,6 +31,23 @@ def test_acknowledgements_settle_an_overflow_without_a_drop(store, client_id):
     assert store.backlog(0, client_id).overflow == Overflow(0, 3, 4, 2)
     write(store, acked(10, 2, 3, client_id=client_id))
     assert (store.overflows(0), store.counts().dropped) == ({}, 0)
+
+
+def test_each_drop_names_its_client(store):
+    expired = (("message-expiry", b"1"), ("published-at", b"1"), *HEADERS)
+    long, ended = "é:" * 1_000, [f"ended:{number}" for number in range(40)]
+    write(store, *map(message, range(5)), *(message(at, long, headers=expired) for at in range(5, 11)))
+    write(store, *(message(at, name) for at, name in enumerate(ended, 20)))
+    write(store, *(cleared(at, name) for at, name in enumerate([*ended, "empty"], 60)))
+    drop(store)
+    store.drop_expired(2**33)
+    assert set(store.drops.take()) == {
+        ("a", "queue_limit", 3),
+        ("a", "ttl", 2),
+        (shortened(long), "message_expiry", 4),
+        (shortened(long), "ttl", 2),
+        *((name, "session_ended", 1) for name in ended),
+    }
 
 
 def test_a_mark_drops_only_what_it_covers_and_only_once(store):

@@ -60,8 +60,8 @@ class QueueReader:
         with closing(self._of_application(read)) as queue:
             portion = _portion(read, queue)
         groups = set(filter(self._has_topic, {one.filter for one in portion.returned}))
-        returned = [one for one in portion.returned if one.filter in groups]
-        portion.returned, portion.without_topic = returned, len(portion.returned) - len(returned)
+        portion.without_topic = tuple(one.filter for one in portion.returned if one.filter not in groups)
+        portion.returned = [one for one in portion.returned if one.filter in groups]
         return portion
 
     def _of_device(self, read: Read, backlogs: Backlogs) -> Portion:

@@ -57,7 +57,7 @@ class Portion:
     returned: list[Message] = field(default_factory=list)
     sent: list[Message] = field(default_factory=list)
     """Those that must not go to another member."""
-    without_topic: int = 0
+    without_topic: tuple[str, ...] = ()
     """How many belong to a group of APPLICATIONs whose Kafka topic was removed."""
     discarded: int = 0
     """How many other messages end with their session."""

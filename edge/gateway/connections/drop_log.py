@@ -37,13 +37,13 @@ class DropLog:
             self._count, self._next_at = 0, now + _INTERVAL
 
 
-def count_dropped(counters: Counters, outcome: DeliveryOutcome) -> None:
+def count_dropped(counters: Counters, outcome: DeliveryOutcome, client_id: str = "") -> None:
     """Count a message by the reason for which the core dropped it, if it did."""
     if outcome is DeliveryOutcome.DROPPED_TOO_LARGE:
-        counters.dropped_large += 1
+        counters.drop("dropped_large", client_id)
     elif outcome is DeliveryOutcome.DROPPED_EXPIRED:
-        counters.dropped_expired += 1
+        counters.drop("dropped_expired", client_id)
     elif outcome is DeliveryOutcome.DROPPED_DENIED:
-        counters.dropped_denied += 1
+        counters.drop("dropped_denied", client_id)
     elif outcome in (DeliveryOutcome.DROPPED_CLOSED, DeliveryOutcome.DROPPED_QUEUE_FULL):
-        counters.dropped_disconnected += 1
+        counters.drop("dropped_disconnected", client_id)

@@ -145,5 +145,5 @@ class UnsentBudget:
             oldest = next(iter(self._sizes))
             self._total -= self._sizes.pop(oldest)
             count = oldest.drop_unsent()
-            self._counters.dropped_slow += count
+            self._counters.drop("dropped_slow", oldest.client_id, count)
             self._log.dropped(oldest.client_id, count)

@@ -260,19 +260,19 @@ class Fanout:
                 return  # the session's log delivers it
         qos = record.qos if record.qos < subscription.qos else subscription.qos  # `min` is a call
         if not qos and connection.outflow is not None and connection.core.withholds(record.topic):
-            self._counters.dropped_denied += 1
+            self._counters.drop("dropped_denied", connection.client_id)
             if self._tracer is not None:
                 self._tracer.passed_over(connection, "denied")
             return  # the core would drop it too, but only after it has used up the rate
         if not qos and connection.is_slow:
-            self._counters.dropped_slow += 1
+            self._counters.drop("dropped_slow", connection.client_id)
             self._drops.dropped(connection.client_id)
             if self._tracer is not None:
                 self._tracer.passed_over(connection, "slow")
             return
         outflow = None if qos else connection.outflow
         if outflow is not None and outgoing.remaining(self._now) != 0 and not outflow.take():
-            self._counters.dropped_over_rate += 1
+            self._counters.drop("dropped_over_rate", connection.client_id)
             if self._tracer is not None:
                 self._tracer.passed_over(connection, "rate")
             return
@@ -319,7 +319,7 @@ class Fanout:
         if isinstance(tag, SharedRecord) and outcome in _LEAVING:
             self._requeue(tag)
         else:
-            count_dropped(self._counters, outcome)
+            count_dropped(self._counters, outcome, connection.client_id)
         if outcome is DeliveryOutcome.DROPPED_QUEUE_FULL and connection not in self._overflowed:
             # Dropping it would break the QoS guarantee silently, so end the session.
             self._overflowed.add(connection)

@@ -190,7 +190,7 @@ class Sender:
             self._counters.deliveries += 1
             return True
         if outcome is not None:
-            count_dropped(self._counters, outcome)
+            count_dropped(self._counters, outcome, self.client_id)
         return False
 
     def _try_to_send(
@@ -204,7 +204,7 @@ class Sender:
             # No other member of the group will get it.
             matching = {message.filter: _UNSUBSCRIBED}
         if not matching and not was_sent:
-            self._counters.dropped_unsubscribed += 1
+            self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
         record = publish_record.decode(message.topic.encode(), message.value, message.headers)
         is_own = record.client_id == self.client_id
@@ -212,7 +212,8 @@ class Sender:
             matching = _as_routed(history, message, matching, is_own, was_sent)
         found = _merged(matching, message, is_own)
         if found is None and not was_sent:
-            self._counters.dropped_unsubscribed += bool(matching) and not is_own  # and has subscribed again
+            if matching and not is_own:  # it has subscribed again
+                self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
         subscription, identifiers = found or (_UNSUBSCRIBED, ())
         qos = min(record.qos, subscription.qos) or (record.qos if was_sent else 0)

@@ -34,7 +34,7 @@ class ShareReturner:
             if delivery.qos == 1 or not delivery.packet_id:
                 self.requeue_record(record)
             elif not delivery.is_released:  # QoS 2 that was sent must not go to another member [MQTT-4.8.2-5]
-                self._counters.drop_shared(sent=1)
+                self._counters.drop_shared("sent", [record.group])
 
     def requeue_record(self, record: SharedRecord) -> None:
         """Append one message to `tbmq.msg.shared`."""

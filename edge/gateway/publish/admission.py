@@ -44,7 +44,7 @@ class Admission:
         if packet.topic[:1] != "$":
             self._ingress.submit(connection, packet)
         elif not self._may_delay and packet.topic.startswith(DELAYED_PREFIX):
-            self._counters.delayed_refused += 1
+            self._counters.drop("delayed_refused", connection.client_id)
             self._deny(connection, packet, ReasonCode.TOPIC_NAME_INVALID)
         elif (reason := self._check_reserved(connection, packet.topic)) is not None:
             self._ingress.reject(connection, packet, reason)
@@ -56,7 +56,7 @@ class Admission:
             return False  # an earlier packet ended the connection
         if permissions.publish(packet.topic) is not None:
             return True
-        self._counters.unauthorized_publishes += 1
+        self._counters.drop("unauthorized_publishes", connection.client_id)
         if is_bridge_state(packet.topic, connection.client_id):  # sent by default: no reason to disconnect
             self._ingress.reject(connection, packet, ReasonCode.NOT_AUTHORIZED)
         else:
@@ -68,7 +68,7 @@ class Admission:
             return False
         if take(connection.incoming, self._loop.time()):
             return True
-        self._counters.publishes_over_rate += 1
+        self._counters.drop("publishes_over_rate", connection.client_id)
         self._deny(connection, packet, ReasonCode.QUOTA_EXCEEDED)
         return False
 
@@ -86,11 +86,12 @@ class Admission:
             try:
                 parse_delayed(topic)
             except TopicError:
-                self._counters.delayed_refused += 1
+                self._counters.drop("delayed_refused", connection.client_id)
                 return ReasonCode.TOPIC_NAME_INVALID
             return None
         reason = None if is_bridge_state(topic, connection.client_id) else _forbidden(topic)
-        self._counters.forbidden_publishes += reason is not None
+        if reason is not None:
+            self._counters.drop("forbidden_publishes", connection.client_id)
         return reason
 
 

@@ -55,7 +55,7 @@ class Ingress:
     def submit(self, connection: Connection, packet: Publish) -> None:
         """Publish a client's message."""
         if self._checks_format and not is_as_indicated(packet):  # MQTT 5, section 3.3.2.3.2
-            self._counters.refused_publishes += 1
+            self._counters.drop("refused_publishes", connection.client_id)
             self.reject(connection, packet, ReasonCode.PAYLOAD_FORMAT_INVALID)
             return
         message, tracer = PendingPublish(self, connection, packet), self._tracing.active
@@ -116,9 +116,9 @@ class Ingress:
         if result == FENCED:  # no acknowledgement, so the client resends it
             return
         if result == DELAYED_QUOTA_EXCEEDED:
-            self._counters.delayed_refused += 1
+            self._counters.drop("delayed_refused", message.client_id)
         elif result == RETAINED_QUOTA_EXCEEDED:
-            self._counters.retained_refused += 1
+            self._counters.drop("retained_refused", message.client_id)
         else:
             log.warning(
                 "Rejected a publish of %r on %r: %s",
@@ -127,7 +127,7 @@ class Ingress:
                 result.error,
                 extra={"client": message.client_id, "topic": message.topic},
             )
-            self._counters.refused_publishes += 1
+            self._counters.drop("refused_publishes", message.client_id)
         message.reason = ReasonCode.QUOTA_EXCEEDED  # disconnects an MQTT 3 client
 
     def _is_oversize(self, message: PendingPublish) -> bool:

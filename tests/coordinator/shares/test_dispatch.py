@@ -131,10 +131,10 @@ def test_messages_are_parked_while_no_member_is_online() -> None:
     assert planned(dispatch, member("a", online=False)) == []
     dispatch.take(3, b"", message(1, "0:3"))
     assert planned(dispatch, member("a", qos=0, online=False)) == []
-    assert dispatch.take_dropped() == 1
+    assert dispatch.take_dropped() == [G]
     dispatch.take(4, b"", message(1, "0:4"))
     assert planned(dispatch) == []
-    assert dispatch.take_dropped() == 1
+    assert dispatch.take_dropped() == [G]
     # A member reconnects: newer messages do not overtake parked ones.
     dispatch.take(5, b"", message(1, "0:5"))
     assert [type(write) for write in planned(dispatch, member("a"))] == [Park]

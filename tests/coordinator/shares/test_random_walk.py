@@ -96,7 +96,7 @@ class World:
         writes = self.dispatch.plan(self.members_of, nodes)
         if self.commit(writes):
             self.dispatch.planned()
-            self.dropped += self.dispatch.take_dropped()
+            self.dropped += len(self.dispatch.take_dropped())
 
     def commit(self, writes: list[Write]) -> bool:
         luck = self.random.random()

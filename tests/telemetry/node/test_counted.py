@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import fields
-
 from telemetry.counters import Counters
 from telemetry.node.counted import COUNTED, families
 
@@ -14,11 +12,11 @@ def test_each_counter_is_in_exactly_one_metric() -> None:
         for counted in COUNTED
         for field in ([counted.counters] if isinstance(counted.counters, str) else counted.counters.values())
     ]
-    assert sorted(used) == sorted(field.name for field in fields(Counters))
+    assert sorted(used) == sorted(Counters().as_dict())
 
 
 def test_metrics_report_the_counter_values() -> None:
-    numbers = {field.name: number for number, field in enumerate(fields(Counters), 1)}
+    numbers = {name: number for number, name in enumerate(Counters().as_dict(), 1)}
     samples = {
         (sample.name, *sample.labels.values()): sample.value
         for family in families(Counters(**numbers))

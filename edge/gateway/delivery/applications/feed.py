@@ -212,7 +212,7 @@ class ApplicationFeed:
         while self._evicted and self._evicted[0] <= offset:
             if (evicted := self._evicted.popleft()) == offset:
                 return True
-            self._counters.dropped_retention += 1
+            self._counters.drop("dropped_retention", self.client_id)
             self._done(evicted)
         return False
 

@@ -166,7 +166,7 @@ class Copies:
             log.warning("Skipping the retained message of %r: %s", message.topic[:80], error)
             return False
         if outcome not in (DeliveryOutcome.SENT, DeliveryOutcome.QUEUED):
-            count_dropped(self._counters, outcome)
+            count_dropped(self._counters, outcome, self._connection.client_id)
             return False
         self._counters.retained_copies += 1
         return True
