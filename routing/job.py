@@ -59,6 +59,7 @@ from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka.errors import KafkaIOError
+from telemetry.background import exiting_on_failure
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
 from telemetry.spark_job import JVM_GONE, REPORT_FATAL_ERRORS, log_spark_errors
@@ -372,6 +373,7 @@ def join_shapes(shapes: frozenset[Shape]) -> str:
     return SHAPES_SEPARATOR.join(sorted(shape.text for shape in shapes))
 
 
+@exiting_on_failure("router")
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the router until it is stopped or, with available-now, has routed the backlog.
 

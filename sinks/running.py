@@ -29,6 +29,7 @@ from sinks.status_reporter import StatusReporter
 from sinks.supervision import Supervisor
 from sluicemq.kafka.errors import KafkaIOError
 from stores import StoreUrlError
+from telemetry.background import exiting_on_failure
 from telemetry.health import CachedCheck, Failure
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings
@@ -121,6 +122,7 @@ def run_sink(sink: Sink, telemetry: TelemetrySettings) -> int:
     return run_sinks(sink.name, [sink], telemetry, None)
 
 
+@exiting_on_failure("sink")
 def run_sinks(
     name: str,
     sinks: Sequence[Sink],

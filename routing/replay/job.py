@@ -33,6 +33,7 @@ from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.formats.text_files import read_text
 from sluicemq.kafka.errors import KafkaIOError
+from telemetry.background import exiting_on_failure
 from telemetry.spark_job import log_spark_errors
 
 ENDED = "REPLAY ENDED"
@@ -122,6 +123,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
     return Command(request, given.checkpoint, given.explain)
 
 
+@exiting_on_failure("replay")
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command. Returns 0, or 1 after printing the error on standard error."""
     command = parse_arguments(arguments)

@@ -36,6 +36,7 @@ from sinks.integrations.query import SPARK_SETTINGS, Context
 from sinks.running import SparkSettings, check_spark, explain_failure, job_session
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from telemetry.announcements import announce
+from telemetry.background import exiting_on_failure
 from telemetry.health import CachedCheck
 from telemetry.integrations import IntegrationCollector
 from telemetry.logs import configure_logs
@@ -93,6 +94,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     )
 
 
+@exiting_on_failure("job")
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the job; returns its exit status."""
     settings = parse_arguments(arguments)
