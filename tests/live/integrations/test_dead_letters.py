@@ -123,7 +123,7 @@ async def test_the_api_pages_and_resends_any_number(stack, connect, topic, uniqu
         return count
 
     with (
-        HttpEndpoint(lambda _request: 422) as endpoint,
+        HttpEndpoint(lambda _request: 409) as endpoint,
         open_cluster(ClusterSettings(stack.kafka)) as cluster,
     ):
         text = f'[webhook.{name}]\nfilters = "{topic}"\nurl = "{endpoint.url}"\nbatch_size = 100'
