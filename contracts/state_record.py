@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from math import ceil
 
 from contracts import typed_json
+from contracts.client_drops import ClientDrops
 from contracts.kafka_topics import validate_node
 from contracts.quotas import QuotaUsage
 from sluicemq.formats import headers as h
@@ -185,6 +186,7 @@ class GatewayState:
     """Those that are nearly full."""
     admission: AdmissionState | None = None
     """Null from a coordinator or an older release."""
+    most_dropped: tuple[ClientDrops, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,6 +263,7 @@ class SinkState:
     last_failure: str | None = None
     failures_in_a_row: int = 0
     """Of its query or its process, since it last completed a batch."""
+    most_dropped: tuple[ClientDrops, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

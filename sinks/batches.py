@@ -108,6 +108,7 @@ class BatchWriter:
         outcomes = [decode_outcome(row) for row in rows]
         for outcome in outcomes:
             self.progress.add(outcome.counters)
+            self.progress.ranking.extend(outcome.drops)
             self._apply_outcome(outcome)
         return {outcome.trouble for outcome in outcomes if outcome.trouble}
 

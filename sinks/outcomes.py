@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import asdict, dataclass, fields
 from enum import StrEnum
 from typing import Any
@@ -64,10 +65,12 @@ class Outcome:
     trouble: WriteFailure | None = None
     reason: str | None = None
     """The error message."""
+    drops: tuple[tuple[str, str, int], ...] = ()
+    """Client id, reason and count; bounded by `DropRanking`."""
 
 
 _COUNTERS = [each.name for each in fields(Counters)]
-OUTCOME_SCHEMA = "partition INT, next_offset LONG, trouble STRING, reason STRING, " + ", ".join(
+OUTCOME_SCHEMA = "partition INT, next_offset LONG, trouble STRING, reason STRING, drops STRING, " + ", ".join(
     f"{name} LONG" for name in _COUNTERS
 )
 """The outcome row's schema as Spark DDL."""
@@ -77,6 +80,7 @@ _ARROW = pa.schema(
         ("next_offset", pa.int64()),
         ("trouble", pa.string()),
         ("reason", pa.string()),
+        ("drops", pa.string()),
     ]
     + [(name, pa.int64()) for name in _COUNTERS]
 )
@@ -89,6 +93,7 @@ def encode_outcome(outcome: Outcome) -> pa.RecordBatch:
         "next_offset": outcome.next_offset,
         "trouble": outcome.trouble,
         "reason": outcome.reason,
+        "drops": json.dumps(outcome.drops),
         **asdict(outcome.counters),
     }
     return pa.RecordBatch.from_pylist([row], schema=_ARROW)
@@ -103,4 +108,5 @@ def decode_outcome(row: dict[str, Any]) -> Outcome:
         Counters(**{name: row[name] for name in _COUNTERS}),
         None if trouble is None else WriteFailure(trouble),
         row["reason"],
+        tuple(map(tuple, json.loads(row["drops"]))),
     )

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from kafkaio.failure_history import FailureHistory
 from sinks.outcomes import Counters
+from telemetry.drop_ranking import DropRanking
 from telemetry.health import Failure
 
 LOG_INTERVAL_SECONDS = 10.0
@@ -35,6 +36,8 @@ class Progress:
     history: FailureHistory = field(default_factory=FailureHistory)
     starts: dict[int, int] = field(default_factory=dict)
     """Where the latest query began, in the partitions that had records to store."""
+    ranking: DropRanking = field(default_factory=DropRanking)
+    """Whose messages are in `dropped`."""
     _logged_batches: int = 0
     _fresh: Counters = field(default_factory=Counters)
     _logged_at: float | None = None

@@ -118,6 +118,7 @@ class StatusReporter:
             store_id=self._sink.supervisor.store_id if self._sink else None,
             dropped={reason: count for reason, count in dropped.items() if count},
             dropped_per_s=self._drops.per_second(sum(dropped.values())),
+            most_dropped=self._sink.supervisor.progress.ranking.top() if self._sink else (),
             # Reasons quote libraries, which quote URLs; every user of the console can read them.
             failing=tuple(replace(one, reason=_URL_LOGIN.sub("***@", one.reason)) for one in failing),
             last_failure=last_failure and _URL_LOGIN.sub("***@", last_failure),

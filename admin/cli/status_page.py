@@ -14,7 +14,7 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from admin.cli.cells import plain, point_in_time
-from admin.cluster.drops import Drops
+from admin.cluster.drops import Drops, MostDropped
 from admin.cluster.integrations import IntegrationSummary
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
@@ -25,6 +25,8 @@ from contracts.state_record import COMBINED, COORDINATOR
 _BARS = " ▁▂▃▄▅▆▇█"
 _HISTORY = 60
 """Samples shown in the sparklines."""
+_MOST_DROPPED = 5
+"""Clients and share groups shown; the JSON has all."""
 _STYLES = {
     "living": "green",
     "running": "green",
@@ -70,6 +72,7 @@ class Page:
             self._numbers(overview, router, width),
             _nodes(nodes, width),
             *map(_drops, overview.drops),
+            *map(_most_dropped, overview.most_dropped[:_MOST_DROPPED]),
             *_connects(nodes),
             *_spools(nodes),
             *map(_integration, overview.integrations),
@@ -183,6 +186,16 @@ def _nodes(nodes: Sequence[Node], width: int) -> Table:
 def _drops(drops: Drops) -> Text:
     line = f"{drops.count:,}  {drops.description} ({listed(list(drops.by_name))})"
     return Text.assemble(("dropped ", "bold"), plain(line))
+
+
+def _most_dropped(one: MostDropped) -> Text:
+    return Text.assemble(
+        (f"{one.kind} ", "bold"),
+        plain(f"{one.name!r}: {one.count:,} dropped, last at "),
+        point_in_time(one.last_at_ms),
+        "\n  ",
+        plain(one.description),
+    )
 
 
 def _connects(nodes: Sequence[Node]) -> Iterator[Text]:

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 
 from admin.cluster.counter_labels import LABELS
 from admin.cluster.states import StateView
+from contracts.client_drops import MAX_LISTED, ClientDrops, shortened
+from contracts.shared_record import is_group
 from telemetry.counters import DROPPED
 
 _LABELS = {
@@ -41,6 +43,43 @@ class Drops:
     count: int
     by_name: dict[str, int]
     """The count of each node, router, sink or integration."""
+
+
+@dataclass(frozen=True)
+class MostDropped:
+    """The messages of one client or share group that were dropped for one reason."""
+
+    kind: str
+    """`client` or `group`."""
+    name: str
+    """A client id or `$share/<group>/<filter>`, cut to 128 characters."""
+    reason: str
+    description: str
+    count: int
+    """A lower bound, because each component reports only its highest."""
+    last_at_ms: int
+
+
+def most_dropped_of(view: StateView) -> list[MostDropped]:
+    """The highest counts first, summed over the nodes that a client has used."""
+    reported = [("node", node.most_dropped) for node, _ in view.gateways()]
+    reported += [("sink", sink.most_dropped) for sink, _ in view.sinks()]
+    parts: dict[tuple[str, str, str], list[ClientDrops]] = defaultdict(list)
+    for component, entries in reported:
+        for one in entries[:MAX_LISTED]:  # an edge is not trusted to keep the bounds
+            parts[component, shortened(one.name), shortened(one.reason)].append(one)
+    found = (
+        MostDropped(
+            "group" if is_group(name) else "client",
+            name,
+            reason,
+            _describe(component, reason),
+            sum(one.count for one in same),
+            max(one.last_at_ms for one in same),
+        )
+        for (component, name, reason), same in parts.items()
+    )
+    return sorted(found, key=lambda one: (-one.count, one.name))[:MAX_LISTED]
 
 
 def drops_of(view: StateView) -> list[Drops]:

@@ -9,7 +9,7 @@ from itertools import groupby
 from operator import attrgetter
 from statistics import median
 
-from admin.cluster.drops import Drops, drops_of
+from admin.cluster.drops import Drops, MostDropped, drops_of, most_dropped_of
 from admin.cluster.integrations import IntegrationSummary, integrations_of
 from admin.cluster.problems import Cause, Problem, problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
@@ -100,6 +100,7 @@ class Overview:
     routers: list[RouterInstance] = field(default_factory=list)
     integrations: list[IntegrationSummary] = field(default_factory=list)
     drops: list[Drops] = field(default_factory=list)
+    most_dropped: list[MostDropped] = field(default_factory=list)
     warning_groups: list[WarningGroup] = field(default_factory=list)
     """`warnings` and then `security_warnings`, grouped by cause."""
 
@@ -145,6 +146,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         sinks=sinks_of(view),
         integrations=integrations_of(view),
         drops=drops_of(view),
+        most_dropped=most_dropped_of(view),
         security_warnings=[problem.text for problem in insecure],
         warning_groups=[
             WarningGroup(cause.value, [problem.text for problem in group])

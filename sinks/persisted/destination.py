@@ -84,6 +84,7 @@ class PersistedDestination(Destination):
         """Delete messages past their time to live."""
         if deleted := self._store.drop_expired(now):
             self._progress.past_ttl += deleted
+            self._progress.ranking.extend(self._store.drops.take())
             _log.info("Deleted %d expired messages", deleted)
 
     @override

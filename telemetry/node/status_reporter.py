@@ -11,6 +11,7 @@ from resource import getpagesize
 from typing import Protocol
 
 from contracts import historical_record, state_record
+from contracts.client_drops import MAX_LISTED
 from contracts.historical_record import HistoricalRecord
 from contracts.link.port import InboundMessage, Log
 from contracts.state_record import EDGE, FailingCheck, GatewayState, Rates, failing_checks
@@ -24,6 +25,7 @@ from telemetry.version import installed_version
 
 _STALLED_SECONDS = 5.0  # reports are then skipped: the next one supersedes them
 _LASTING_MS = 20_000  # a shorter failure, such as a broker's failover, is left out of the state record
+_EDGE_LISTED = 5  # clients with drops; its link may be metered
 _STATM = Path("/proc/self/statm")
 
 
@@ -177,6 +179,9 @@ class StatusReporter:
             memory_bytes=resident_bytes(),
             quotas=tuple(one for read in self._indicators.quotas for one in read() if one.is_nearly_full),
             failing=() if is_stopped else self._health.failing(),
+            most_dropped=self._indicators.counters.ranking.top(
+                _EDGE_LISTED if state.role == EDGE else MAX_LISTED
+            ),
             # Counters at zero would double an idle edge's traffic.
             counters={name: count for name, count in state.counters.items() if count or state.role != EDGE},
         )

@@ -42,7 +42,7 @@ def test_golden_bytes() -> None:
         b"sink/archive",
         b'{"name":"archive","at_ms":9,"interval_s":5.0,"started_at_ms":1,"state":"failed","version":"0.1",'
         b'"restarts":2,"failing":[{"name":"query","reason":"no pandas","since_ms":7}],"store_id":null,'
-        b'"dropped":{},"dropped_per_s":0.0,"last_failure":null,"failures_in_a_row":0}',
+        b'"dropped":{},"dropped_per_s":0.0,"last_failure":null,"failures_in_a_row":0,"most_dropped":[]}',
     )
     key, value = state_record.encode(GATEWAY)
     assert key == b"gateway/gw1"
@@ -55,7 +55,8 @@ def test_golden_bytes() -> None:
         b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[],'
         b'"unauthenticated_listeners":[],'
         b'"role":"combined","coordinator":null,"peak_connections":0,"spool":null,"kafka_round_trip_ms":null,'
-        b'"settings":null,"store_id":null,"sessions":null,"drain_rate":null,"quotas":[],"admission":null}'
+        b'"settings":null,"store_id":null,"sessions":null,"drain_rate":null,"quotas":[],"admission":null,'
+        b'"most_dropped":[]}'
     )
     key, value = state_record.encode(ROUTER)
     assert key == b"router"

@@ -13,7 +13,8 @@ from admin.console.listing import Cell
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import Figures, facts, heading, notice, page_head
-from admin.formatting import counted, listed, rate
+from admin.formatting import counted, listed, rate, timestamp
+from telemetry.escaping import printable
 
 REFRESH_SECONDS = 5.0
 """Matches the gateways' reporting interval."""
@@ -101,7 +102,7 @@ async def overview(view: View) -> None:
         else:
             warnings.show("No component reports a problem.", "good")
         _show_figures(figures, found)
-        _show_drops(drops, found["drops"])
+        _show_drops(drops, found["drops"], found["most_dropped"])
         for name, chart in charts.items():
             chart.options.update(_options(name, samples))
             chart.update()
@@ -151,7 +152,7 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
     figures.set("router", state, f"{ready}{counted(nodes['living'], 'node')}{silent}")
 
 
-def _show_drops(card: ui.element, drops: Sequence[dict[str, Any]]) -> None:
+def _show_drops(card: ui.element, drops: Sequence[dict[str, Any]], most: Sequence[dict[str, Any]]) -> None:
     card.clear()
     card.set_visibility(bool(drops))
     with card:
@@ -160,6 +161,14 @@ def _show_drops(card: ui.element, drops: Sequence[dict[str, Any]]) -> None:
             (one["description"], Cell(f"{one['count']:,}", note=listed(list(one["by_name"]))))
             for one in drops
         )
+        if most:
+            heading(2, "Clients and share groups with the most drops").style("margin-top: 16px")
+            facts(map(_most_dropped, most))
+
+
+def _most_dropped(one: dict[str, Any]) -> tuple[str, Cell]:
+    note = f"{one['count']:,} dropped, last at {timestamp(one['last_at_ms'])}"
+    return one["description"], Cell(printable(one["name"]), note=note, mono=True)
 
 
 def _options(name: str, samples: Sequence[dict[str, Any]]) -> dict[str, Any]:

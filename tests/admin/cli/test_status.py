@@ -19,6 +19,7 @@ from admin.cluster import cluster as cluster_module
 from admin.cluster.cluster import ClusterSettings
 from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
+from contracts.client_drops import ClientDrops
 from contracts.session_census import Census
 from contracts.state_record import AdmissionState, FailingCheck
 from tests.admin.cluster.fakes import (
@@ -86,6 +87,24 @@ def test_the_drops_of_every_component_are_shown_by_reason():
         "dropped 7 Shared messages dropped: no member (gw2 and gw1)",
         "dropped 1 Dropped by the router: [bold]new (router)",
     ]
+
+
+def test_the_clients_with_the_most_drops_are_shown_as_text():
+    fakes, name = whole(), "[bold]\x1b[2J\n"
+    fleet = (ClientDrops(f"d{number}", "ttl", 1, 0) for number in range(50))
+    fakes.states.say(
+        replace(GATEWAY, most_dropped=(ClientDrops(name, "dropped_slow", 3, 2_000),)),
+        replace(fakes.other("gw2"), most_dropped=(ClientDrops(name, "dropped_slow", 4, 1_000),)),
+        replace(SINK, most_dropped=(ClientDrops("$share/g/t", "queue_limit", 5, 0), *fleet)),
+    )
+    lines = [line.rstrip() for line in shown(fakes)]
+    first = lines.index(r"client '[bold]\x1b[2J\n': 7 dropped, last at 1970-01-01 00:00:02Z")
+    assert lines[first + 1 : first + 4] == [
+        "  Deliveries dropped: slow client",
+        "group '$share/g/t': 5 dropped, last at 1970-01-01 00:00:00Z",
+        "  Queued messages dropped: queue full",
+    ]
+    assert sum("dropped, last at" in line for line in lines) == 5
 
 
 def test_the_versions_of_running_components_are_shown() -> None:

@@ -20,6 +20,7 @@ from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.console.mount import mount_console
 from contracts import drain_record
+from contracts.client_drops import ClientDrops
 from contracts.historical_record import HistoricalRecord
 from contracts.publish_record import PublishRecord
 from contracts.session_event import APPLICATION, NEVER, Subscription
@@ -121,7 +122,13 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
             replace(other, at_ms=at_ms, messages=Rates(60.0 + number % 4, 118.0 + number % 9, 0.0)),
             replace(router, at_ms=at_ms, failing=failing),
             replace(STANDBY, at_ms=at_ms, started_at_ms=began_ms, version="0.4.0"),
-            replace(SINK, at_ms=at_ms, failing=failing, dropped={"queue_limit": 3_990} if failing else {}),
+            replace(
+                SINK,
+                at_ms=at_ms,
+                failing=failing,
+                dropped={"queue_limit": 3_990} if failing else {},
+                most_dropped=(ClientDrops("<b>billing</b>", "queue_limit", 3_990, at_ms),) if failing else (),
+            ),
             replace(WEBHOOK, at_ms=at_ms),
             replace(WEBHOOK, at_ms=at_ms, worker="h2", state="standby"),
         )

@@ -21,6 +21,7 @@ from sinks.persisted.folding import FoldTask, fold_partitions
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
+from telemetry.drop_ranking import DropRanking
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, message, row
 
 CLIENTS = ("a", "b", "gerät")
@@ -100,6 +101,7 @@ def plain_fold(start, rows, counts):
 
 class RecordingStore:
     operations = expired = discarded = 0
+    drops = DropRanking()
 
     def __init__(self):
         self.batches = []

@@ -15,6 +15,7 @@ from sinks.persisted import folding
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.store import StoreSettings
 from stores import Store, StoreUnavailableError
+from telemetry.drop_ranking import DropRanking
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, message, row
 
 
@@ -101,6 +102,7 @@ def test_a_concurrent_writer_is_detected(
         """A store in which another writer commits first."""
 
         operations = expired = discarded = 0
+        drops = DropRanking()
         partition_position = store.partition_position
 
         def write(self, partition: int, batch: PartitionBatch) -> int:

@@ -51,12 +51,13 @@ async def test_rates_cover_the_time_since_the_previous_record():
     reporter, link = reporting(counters)
     counters.publishes += 5
     counters.deliveries += 10
-    counters.dropped_slow += 5
+    counters.drop("dropped_slow", "a", 5)
     reporter.stop()
     first, last = written(link, Log.STATES)
     assert first.messages.in_per_s == first.messages.out_per_s == 0
     assert last.messages.dropped_per_s == last.messages.in_per_s > 0
     assert last.messages.out_per_s == pytest.approx(2 * last.messages.in_per_s, abs=0.2)
+    assert [(one.name, one.reason, one.count) for one in last.most_dropped] == [("a", "dropped_slow", 5)]
     assert (first.is_stopped, last.is_stopped) == (False, True)
     assert (last.node, last.boot, last.connections, last.subscriptions) == ("gw1", "boot", 2, 4)
     assert last.counters == counters.as_dict()
