@@ -6,7 +6,7 @@ next provider. Results never contain a password, token or key.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from identity.limits import NO_LIMITS, Limits
@@ -64,6 +64,8 @@ class Skipped:
 
     reason: str
     """One line for the log and for the list of unauthorized clients; never sent to the client."""
+    is_temporary: bool = field(default=False, compare=False)
+    """Whether the provider could not decide, because its service has failed."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ from typing import Protocol, runtime_checkable
 from identity.answers import NO_RULES, Answer, ClientType, Failure, Skipped, Success
 from identity.attempt import ConnectAttempt
 from identity.conversation import Conversation, GuardedConversation
+from identity.waiting import ProviderWatch
 
 _log = logging.getLogger(__name__)
 
@@ -67,6 +68,7 @@ class Chain:
     def __init__(self, providers: Sequence[Provider] = ()) -> None:
         """`providers` are tried in order."""
         self._providers = tuple(providers)
+        self._watches = {each.name: ProviderWatch() for each in providers}
         conversing = [each for each in providers if isinstance(each, EnhancedProvider)]
         self._by_method = {method: each for each in conversing for method in each.methods}
 
@@ -82,7 +84,7 @@ class Chain:
         skipped = []
         for provider in self._providers:
             try:
-                answer = await provider.authenticate(attempt)
+                answer = await self._watches[provider.name].ask(provider.authenticate(attempt))
             except Exception:
                 _log.exception("Authentication provider %s failed", provider.name)
                 return Failure(f"{provider.name}: internal error", is_temporary=True)
@@ -101,7 +103,8 @@ class Chain:
         provider = self._by_method.get(method)
         if provider is None:
             return None
-        return GuardedConversation(provider.name, provider.new_conversation(method, attempt, username))
+        conversation = provider.new_conversation(method, attempt, username)
+        return GuardedConversation(provider.name, conversation, self._watches[provider.name])
 
     async def close(self) -> None:
         """Close all providers."""

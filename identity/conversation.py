@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from identity.answers import Failure, Success
+from identity.waiting import ProviderWatch
 
 _log = logging.getLogger(__name__)
 
@@ -47,9 +48,10 @@ class Conversation(Protocol):
 class GuardedConversation:
     """Turns exceptions in an exchange into temporary failures."""
 
-    def __init__(self, name: str, conversation: Conversation) -> None:
+    def __init__(self, name: str, conversation: Conversation, watch: ProviderWatch) -> None:
         """`name` identifies the provider in logs."""
         self._name = name
+        self._watch = watch
         self._conversation: Conversation | None = conversation
 
     async def start(self, data: bytes | None) -> Challenge | Proven | Failure:
@@ -74,7 +76,7 @@ class GuardedConversation:
         data: bytes | None,
     ) -> Challenge | Proven | Failure:
         try:
-            return await step(data)
+            return await self._watch.ask(step(data))
         except Exception:
             _log.exception("Authentication provider %s failed", self._name)
             self._conversation = None

@@ -37,7 +37,9 @@ def measure_fleet(environment: Environment) -> Result:
     storms = {}
     for name in options.variants:
         variant, peer = VARIANTS[name], None
-        own, users = replace(schedule, patience=variant.patience), schedule.client_ids
+        size = min(devices, variant.most_devices or devices)
+        own = replace(schedule, devices=size, patience=variant.patience, variant=variant)
+        users = own.client_ids
         storms[name] = run(f"{name}, {OURS}", partial(StackBroker, variant=variant, users=users), own)
         if options.has_peer and is_installed(MOSQUITTO):
             peer = run(f"{name}, {MOSQUITTO}", partial(MosquittoBroker, variant=variant, users=users), own)

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import time
 from collections import deque
 from dataclasses import dataclass
 
 from bench.fleet import packets
 from bench.fleet.client import Attempts, Client, Retries
 from bench.fleet.devices import KEY_BYTES, PAYLOAD_BYTES, Fleet
+from bench.fleet.links import PREFERRED_SOURCE
 
-CLIENT_ID = "backend"
+CLIENT_ID, VISITOR_ID = "backend", "backend-visitor"
+_RETRIES = Retries(pause=(0.2, 0.5))
+_VISIT_PAUSE = 2.0  # seconds
 _KEEP_ALIVE = 0  # none: it may have nothing to send for minutes
 _IN_FLIGHT = 500
 
@@ -25,7 +29,8 @@ class Backend(Client):
     """A persistent session that reconnects quickly, and then resends its unacknowledged commands."""
 
     def __init__(self, fleet: Fleet) -> None:
-        super().__init__(CLIENT_ID, fleet.listeners, Retries(pause=(0.2, 0.5)), Attempts())
+        super().__init__(CLIENT_ID, fleet.listeners, _RETRIES, Attempts())
+        self._source = (PREFERRED_SOURCE, 0)
         self.is_subscribed = False
         self.readings: set[bytes] = set()
         """The keys of those received."""
@@ -92,3 +97,26 @@ class Backend(Client):
         elif command := self._in_flight.pop(packet_id, None):
             self._acknowledged.append(command)
             self._send_commands()
+
+
+class Visitor(Client):
+    """Another backend, which connects again and again to show how long that takes."""
+
+    def __init__(self, fleet: Fleet) -> None:
+        super().__init__(VISITOR_ID, fleet.listeners, _RETRIES, Attempts())
+        self._source = (PREFERRED_SOURCE, 0)
+        self._waits_from = time.monotonic()
+        self._longest = 0.0
+
+    @property
+    def longest_wait(self) -> float:
+        """Seconds until a CONNACK, retries and the present wait included."""
+        return max(self._longest, time.monotonic() - self._waits_from)
+
+    def _connect_packet(self) -> bytes:
+        return packets.connect(self.client_id, _KEEP_ALIVE, clean=False, login=self._login)
+
+    def _connected(self) -> None:
+        self._longest, self._waits_from = self.longest_wait, time.monotonic() + _VISIT_PAUSE
+        self.stop()
+        self.start(_VISIT_PAUSE)

@@ -22,7 +22,7 @@ from admin.stack.ports import LOOPBACK, require_free
 from admin.stack.supervisor import Part
 from bench.brokers import MOSQUITTO, mosquitto
 from bench.certificates import write_certificates
-from bench.fleet.links import Listeners
+from bench.fleet.links import PREFERRED_SOURCE, Listeners
 from bench.fleet.options import PasswordHash, Variant
 from bench.fleet.passwords import hashes_of, write_password_file
 from bench.load.process import ROOT
@@ -77,7 +77,7 @@ class StackBroker(FleetBroker):
         count = _GATEWAYS + variant.edges
         ports = _consecutive_ports(3 * count)
         tcp, websocket, tls = ports[:count], ports[count : 2 * count], ports[2 * count :]
-        settings: dict[str, str] = {}
+        settings = {"SLUICEMQ_PREFERRED_CLIENTS": PREFERRED_SOURCE}
         authority = None
         if variant.hashing:
             url = f"sqlite:///{folder / 'identity.db'}"

@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass
 
 from bench.fleet import packets
-from bench.fleet.links import HOST, Link, Listeners, TlsHandshake, TlsLink, WebSocketLink
+from bench.fleet.links import HOST, Distance, Link, Listeners, TlsHandshake, TlsLink, WebSocketLink
 from bench.fleet.passwords import password_of
 
 _SOURCES = 250
@@ -120,8 +120,10 @@ class Client(ABC):
 
     async def _open(self, link: Link) -> None:
         port = random.choice(self._listeners.ports)  # noqa: S311 - not a secret  # nosec B311
+        round_trip = self._listeners.round_trip
+        protocol = Distance(link, round_trip) if round_trip else link
         try:
-            await self._loop.create_connection(lambda: link, HOST, port, local_addr=self._source)
+            await self._loop.create_connection(lambda: protocol, HOST, port, local_addr=self._source)
         except OSError:
             link.connection_lost(None)
 

@@ -10,10 +10,12 @@ import asyncio
 import random
 import time
 from collections import defaultdict
+from dataclasses import replace
 
 from bench.fleet import packets
 from bench.fleet.client import Attempts, Client, Retries
 from bench.fleet.links import Listeners
+from bench.fleet.options import VARIANTS, Variant
 
 ONLINE = b"online"
 KEY_BYTES = 12
@@ -32,7 +34,7 @@ class Device(Client):
     """It is in once the SUBSCRIBE and the status that follow each CONNACK are acknowledged."""
 
     def __init__(self, fleet: Fleet, number: int, client_id: str) -> None:
-        super().__init__(client_id, fleet.listeners, fleet.retries, fleet.attempts, number)
+        super().__init__(client_id, fleet.device_listeners, fleet.retries, fleet.attempts, number)
         self.number = number
         self._fleet = fleet
         self._topic = f"{fleet.name}/{number}"
@@ -56,9 +58,20 @@ class Device(Client):
         return packets.connect(self.client_id, _KEEP_ALIVE, clean=False, will=will, login=self._login)
 
     def _connected(self) -> None:
-        packet_id = self._next_packet_id()
-        self._awaited = {1, packet_id}
-        self.send(self._subscribe + packets.publish(f"{self._topic}/status", ONLINE, packet_id, retain=True))
+        self._awaited = {1}
+        further = range(1, self._fleet.requests)
+        subscribes = (
+            packets.subscribe(f"{self._topic}/set/{one}", packet_id=self._awaited_id()) for one in further
+        )
+        states = (
+            packets.publish(f"{self._topic}/{name}", ONLINE, self._awaited_id(), retain=True)
+            for name in ("status", *(f"state/{one}" for one in further))
+        )
+        self.send(b"".join((self._subscribe, *subscribes, *states)))
+
+    def _awaited_id(self) -> int:
+        self._awaited.add(packet_id := self._next_packet_id())
+        return packet_id
 
     def _disconnected(self) -> None:
         self._readings.clear()
@@ -80,10 +93,20 @@ class Device(Client):
 class Fleet:
     """The devices, and what they have seen. Create it in a running event loop, and `close` it."""
 
-    def __init__(self, name: str, size: int, listeners: Listeners, retries: Retries, first: int = 0) -> None:
+    def __init__(
+        self,
+        name: str,
+        size: int,
+        listeners: Listeners,
+        retries: Retries,
+        first: int = 0,
+        variant: Variant = VARIANTS["plain"],
+    ) -> None:
         """`name` is the first level of the topics, and the prefix of the client ids; their numbers begin at `first`."""
         self.name = name
         self.listeners = listeners
+        self.device_listeners = replace(listeners, round_trip=variant.round_trip)
+        self.requests = variant.requests
         self.retries = retries
         self.attempts = Attempts()
         self.present: set[int] = set()

@@ -13,6 +13,7 @@ _TIMES_THE_PEER = 6.0
 _TIMES_THE_BEST_PACE = 1.3
 _SHARE_OF_RELEASE_CPU = {"arrival": 0.75, "return": 0.6}
 _BYSTANDER_P99_SECONDS = 1.0
+_BACKEND_WAIT_SECONDS = 2.0
 _DISRUPTIONS = ("kill", "restart", "rolling")
 """These end connections, and interrupt the bystander's path."""
 
@@ -76,3 +77,7 @@ def _phase_figures(title: str, name: str, ours: PhaseOutcome, peer: PhaseOutcome
     yield figure("CPU per device", lambda one: one.total_cpu_ms, "ms", None, ours.cpu_text)
     limit = None if name in _DISRUPTIONS else _BYSTANDER_P99_SECONDS
     yield figure("bystander's p99", lambda one: one.bystander.p99, "s", limit, ours.bystander_text)
+    if ours.backend_wait is not None:
+        yield figure(
+            "a backend's longest wait", lambda one: one.backend_wait or 0, "s", _BACKEND_WAIT_SECONDS
+        )

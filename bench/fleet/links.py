@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import cast
 
 from bench.fleet import packets, websocket
@@ -15,6 +16,8 @@ from bench.fleet.options import Transport
 
 _RECORD_BYTES = 16_384
 HOST = "127.0.0.1"
+PREFERRED_SOURCE = "127.0.0.254"
+"""The backends' address. No device has it."""
 
 
 @dataclass(frozen=True)
@@ -27,6 +30,8 @@ class Listeners:
     authority: str | None = None
     """The CA's PEM file, for TLS."""
     needs_login: bool = False
+    round_trip: float = 0.0
+    """Seconds by which a client delays all that it receives, and its first bytes."""
 
     @cached_property
     def tls(self) -> ssl.SSLContext | None:
@@ -86,6 +91,31 @@ class Link(asyncio.Protocol):
     def _write(self, data: bytes) -> None:
         if self._transport is not None and not self._transport.is_closing():
             self._transport.write(data)
+
+
+class Distance(asyncio.Protocol):
+    """Passes a socket's events to a link one round trip later, in order."""
+
+    def __init__(self, link: Link, round_trip: float) -> None:
+        self._link = link
+        self._round_trip = round_trip
+        self._events: deque[Callable[[], None]] = deque()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """TCP's handshake takes a round trip too."""
+        self._delay(partial(self._link.connection_made, transport))
+
+    def data_received(self, data: bytes) -> None:
+        """Delay it."""
+        self._delay(partial(self._link.data_received, data))
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Delay it."""
+        self._delay(partial(self._link.connection_lost, exc))
+
+    def _delay(self, event: Callable[[], None]) -> None:
+        self._events.append(event)
+        asyncio.get_running_loop().call_later(self._round_trip, lambda: self._events.popleft()())
 
 
 class TlsHandshake:

@@ -20,6 +20,12 @@ class Variant:
     """How SluiceMQ stores the passwords; None for anonymous devices."""
     edges: int = 0
     """If there are any, all clients connect to them."""
+    round_trip: float = 0.0
+    """Seconds between a device and the broker. The backend and the bystander are near."""
+    requests: int = 1
+    """How many SUBSCRIBEs, and how many retained states, follow each CONNACK."""
+    most_devices: int | None = None
+    """If its fleet is smaller than `--fleet-devices`."""
 
 
 VARIANTS = {
@@ -29,6 +35,8 @@ VARIANTS = {
     "tls-pbkdf2": Variant(transport="tls", hashing="pbkdf2"),
     "websocket": Variant(transport="websocket"),
     "edges": Variant(edges=2),
+    "distant": Variant(transport="tls", round_trip=0.4),
+    "busy": Variant(requests=10, most_devices=1_000),
 }
 PHASES = (
     "arrival",

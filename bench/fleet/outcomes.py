@@ -28,6 +28,8 @@ class PhaseOutcome:
     bystander: Experience
     wrong_statuses: int | None = None
     """Devices that are in, but whose retained status stays `offline` or absent; None if it was not checked."""
+    backend_wait: float | None = None
+    """A preferred backend's longest wait for its CONNACK, in seconds; None if it was not measured."""
 
     @property
     def total_cpu_ms(self) -> float:
@@ -62,11 +64,12 @@ class PhaseOutcome:
     def text(self) -> str:
         """Everything in one line."""
         statuses = "" if self.wrong_statuses is None else f", {self.wrong_statuses:,} statuses offline"
+        backend = "" if self.backend_wait is None else f" | a backend waited up to {self.backend_wait:.1f} s"
         return (
             f"{self.seconds:.1f} s (99 % in {self.seconds_for_most:.1f}), {self.missing:,} missing{statuses} | "
             f"{self.attempts_text} | "
             f"CPU {number(self.total_cpu_ms)} ms/device ({self.cpu_text}), generator {self.generator_cpu_ms:.2f} | "
-            f"bystander {self.bystander_text}"
+            f"bystander {self.bystander_text}{backend}"
         )
 
 

@@ -31,9 +31,11 @@ def connect(
     return _packet(0x10, header + b"".join(map(_field, fields)))
 
 
-def subscribe(*filters: str) -> bytes:
-    """A SUBSCRIBE at QoS 1, with packet id 1."""
-    return _packet(0x82, b"\x00\x01" + b"".join(_field(filter.encode()) + b"\x01" for filter in filters))
+def subscribe(*filters: str, packet_id: int = 1) -> bytes:
+    """A SUBSCRIBE at QoS 1."""
+    return _packet(
+        0x82, packet_id.to_bytes(2, "big") + b"".join(_field(filter.encode()) + b"\x01" for filter in filters)
+    )
 
 
 def publish(topic: str, payload: bytes, packet_id: int, *, retain: bool = False) -> bytes:

@@ -16,6 +16,7 @@ from bench.fleet.bystander import Bystander, running_bystander
 from bench.fleet.client import Attempts, Retries
 from bench.fleet.cpu import ComponentCpu
 from bench.fleet.devices import Fleet, client_ids
+from bench.fleet.options import VARIANTS, Variant
 from bench.fleet.outcomes import PhaseOutcome, RunOutcome
 from bench.fleet.statuses import wrong_statuses
 from bench.fleet.waiting import until
@@ -46,6 +47,8 @@ class Schedule:
     quiet_seconds: float = 60.0
     checks_statuses: bool = True
     """That reads the statuses of all devices of the fleet's name."""
+    variant: Variant = VARIANTS["plain"]
+    """For the devices' distance and requests."""
 
     @property
     def warm_up_devices(self) -> int:
@@ -55,7 +58,7 @@ class Schedule:
     @property
     def client_ids(self) -> list[str]:
         """Of all clients that will connect."""
-        others = [backend.CLIENT_ID, statuses.CLIENT_ID, *bystander.CLIENT_IDS]
+        others = [backend.CLIENT_ID, backend.VISITOR_ID, statuses.CLIENT_ID, *bystander.CLIENT_IDS]
         return client_ids(FLEET, self.devices) + client_ids(_WARM_UP_FLEET, self.warm_up_devices) + others
 
 
@@ -75,7 +78,9 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
         with closing(Fleet(_WARM_UP_FLEET, schedule.warm_up_devices, broker.listeners, retries)) as others:
             others.arrive_at(_WARM_UP_PACE)
             await until(lambda: not others.missing, schedule.limit)
-        with closing(Fleet(FLEET, schedule.devices, broker.listeners, retries)) as fleet:
+        with closing(
+            Fleet(FLEET, schedule.devices, broker.listeners, retries, variant=schedule.variant)
+        ) as fleet:
             application = Backend(fleet)
             application.start()
             gc.freeze()  # or each full collection would walk all devices
@@ -107,7 +112,7 @@ class _Phases:
         self._backend = application
         self._bystander = pair
         self.by_name: dict[str, Callable[[], Awaitable[PhaseOutcome]]] = {
-            "arrival": lambda: self._measure(self._arrive),
+            "arrival": self._arrive_beside_visitor,
             "quiet": lambda: self._measure(lambda: asyncio.sleep(schedule.quiet_seconds, ())),
             "broadcast": lambda: self._measure(lambda: self._broadcast(1)),
             "broadcasts": lambda: self._measure(lambda: self._broadcast(10)),
@@ -136,6 +141,14 @@ class _Phases:
             outcome.lost_commands = application.undelivered_commands()
         await until(lambda: readings <= application.readings, _SETTLE_SECONDS)
         outcome.lost_readings = len(readings - application.readings)
+
+    async def _arrive_beside_visitor(self) -> PhaseOutcome:
+        visitor = backend.Visitor(self._fleet)
+        visitor.start()
+        try:
+            return replace(await self._measure(self._arrive), backend_wait=visitor.longest_wait)
+        finally:
+            visitor.stop()
 
     async def _arrive(self, *keys: bytes) -> Sequence[bytes]:
         if self._schedule.pace:

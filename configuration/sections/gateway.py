@@ -58,7 +58,7 @@ class MqttSection(Section):
     keep_alive_max: Annotated[int, Field(ge=1, le=65_535), Env("MQTT_KEEP_ALIVE_MAX_SEC")] = 600
     """Longest keep alive of an MQTT 5 client in seconds, announced as Server Keep Alive."""
     connect_timeout: Annotated[float, Field(gt=0), Env("MQTT_CONNECT_TIMEOUT_SEC")] = 10.0
-    """Seconds for a new connection to send CONNECT, handshakes included."""
+    """Seconds for a new connection to send CONNECT, after any TLS handshake."""
     topic_alias_max: Annotated[int, Field(ge=0, le=65_535), Env("MQTT_TOPIC_ALIAS_MAX")] = 10
     """Topic aliases that an MQTT 5 publisher may use."""
     topic_alias_out_max: Annotated[int, Field(ge=0, le=65_535)] = 10

@@ -9,6 +9,7 @@ from pydantic import Field, SecretStr
 
 from configuration.model import Env, Section
 from configuration.values import (
+    Names,
     OptionalBool,
     OptionalPath,
     Port,
@@ -53,8 +54,11 @@ class ListenerSection(Section):
 
     proxied: Annotated[bool, Env("MQTT_PROXY_PROTOCOL_ENABLED")] = False
     """Require a PROXY protocol header on all listeners."""
-    handshake_timeout: Annotated[float, Field(gt=0), Env("SLUICEMQ_HANDSHAKE_TIMEOUT_SEC")] = 10.0
+    handshake_timeout: Annotated[float, Field(gt=0), Env("SLUICEMQ_HANDSHAKE_TIMEOUT_SEC")] = 30.0
     """Seconds for the PROXY header and the client's first byte, and again for the TLS handshake."""
+    preferred_clients: Names = ()
+    """Comma-separated source networks, such as `10.1.0.0/16`, and listeners (`tcp`, `tls`, `ws`, `wss`), whose clients
+    do not wait behind the others in a reconnect storm. Name those of your backends and integrations."""
 
 
 class TlsSection(Section):

@@ -45,6 +45,8 @@ x-gateway-settings: &gateway-settings
   SLUICEMQ_DATABASE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
   SLUICEMQ_AUTH_PROVIDERS: ${SLUICEMQ_AUTH_PROVIDERS:-}
   LISTENER_WS_ENABLED: "true"
+  # Other containers, such as the integrations, do not wait behind the clients of the published ports.
+  SLUICEMQ_PREFERRED_CLIENTS: ${NETWORK_PREFIX:-172.29.83}.128/25
   SLUICEMQ_DRAIN_SEC: "30"
 
 x-job: &job
@@ -293,6 +295,14 @@ services:
       - --checkpoint=/checkpoint/integrations
       - --worker-id=kafka-integrations
     volumes: ["${INTEGRATIONS:-../../deploy/integrations}:/integrations:ro", "kafka-integrations:/checkpoint"]
+
+networks:
+  default:
+    ipam:
+      config:
+        - subnet: ${NETWORK_PREFIX:-172.29.83}.0/24
+          gateway: ${NETWORK_PREFIX:-172.29.83}.1
+          ip_range: ${NETWORK_PREFIX:-172.29.83}.128/25
 
 secrets:
   kafka.properties:

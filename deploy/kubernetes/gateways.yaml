@@ -68,6 +68,9 @@ spec:
               value: 0.0.0.0:9464
             - name: LISTENER_TCP_BIND_ADDRESS
               value: 0.0.0.0
+            # Plain MQTT stays inside the cluster, so backends and integrations do not wait behind devices.
+            - name: SLUICEMQ_PREFERRED_CLIENTS
+              value: tcp
             - name: LISTENER_SSL_ENABLED
               value: "true"
             - name: LISTENER_SSL_BIND_ADDRESS

@@ -128,6 +128,11 @@ class OrderedServerConnection(ServerConnection):
         return self._ending is not None
 
     @property
+    def unanswered(self) -> int:
+        """How many of the client's packets are in progress, or wait for those."""
+        return self.unfinished + len(self._change_sizes) + len(self._backlog or ())
+
+    @property
     def has_unconfirmed_changes(self) -> bool:
         """Whether the application has yet to confirm a SUBSCRIBE or UNSUBSCRIBE."""
         return bool(self._change_sizes)

@@ -100,6 +100,10 @@ class ServerConnection(Connection):
 
     # Time -------------------------------------------------------------------------------------------------------------
 
+    def restart_connect_timeout(self, now: float) -> None:
+        """Count the time for the CONNECT from now."""
+        self._deadline_from = now
+
     def deadline(self) -> float | None:
         """When to call ``handle_timeout``, on the clock of ``now``; None for never. Changes with every call."""
         if self._state is State.CONNECTED:

@@ -20,6 +20,7 @@ from identity.providers.bounded_http import BoundedHttp, HttpServiceError
 from identity.providers.certificate_names import CertificateError, names_along
 from identity.providers.placeholders import check_template, fill, placeholders_in
 from identity.providers.statements import stated_client_type, stated_end, stated_rules
+from identity.waiting import outside_wait
 
 PLACEHOLDERS = ("clientid", "username", "password", "address", "cert_common_name")
 """The `${…}` names allowed in the body's strings."""
@@ -64,7 +65,8 @@ class HttpProvider:
         body = json.dumps(_filled(self._call.body, values)).encode()
         try:
             async with asyncio.timeout(self._call.timeout), self._slots:
-                answer = await self._http.post_json(self._call.url, body)
+                with outside_wait():
+                    answer = await self._http.post_json(self._call.url, body)
             if answer.status != 200:
                 raise HttpServiceError(f"unexpected HTTP status {answer.status}")
             return self._parse_response(answer.body)
@@ -75,7 +77,7 @@ class HttpProvider:
 
     def _service_error(self, why: str) -> Answer:
         reason = f"the authentication service failed: {why}"
-        return Skipped(reason) if self._call.error_is_skip else Failure(reason, is_temporary=True)
+        return (Skipped if self._call.error_is_skip else Failure)(reason, is_temporary=True)
 
     def _values(self, attempt: ConnectAttempt) -> Mapping[str, str | None]:
         password = attempt.password

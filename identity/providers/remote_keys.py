@@ -20,6 +20,7 @@ from jwt.algorithms import AllowedPublicKeys
 
 from identity.providers.bounded_http import BoundedHttp, HttpServiceError
 from identity.providers.signing_keys import MIN_RSA_BITS
+from identity.waiting import outside_wait
 
 _log = logging.getLogger(__name__)
 
@@ -124,7 +125,8 @@ class RemoteKeys:
         task = self._start_fetching()
         if task is not None:
             # A disconnecting client must not cancel a fetch that others are awaiting.
-            await asyncio.shield(task)
+            with outside_wait():
+                await asyncio.shield(task)
 
     def _start_fetching(self) -> asyncio.Task[None] | None:
         """Return the running fetch or start one; None if the last one was too recent."""

@@ -27,6 +27,7 @@ from identity.attempt import ConnectAttempt
 from identity.block_list import BlockList
 from identity.chain import OPEN, Chain
 from identity.conversation import Proven
+from identity.waiting import OUTSIDE_WAITS
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
@@ -89,8 +90,14 @@ class Authenticator:
             self._entry.accept(connection, event)
             return
         if len(self._pending) >= self._entry.most_at_a_time:
-            connection.turn_away()
-            return
+            # The clients of a provider that hangs must not use up the room of the others.
+            waiting = (
+                one for one in self._pending if one.outside_waits and one.core.state is not State.CLOSED
+            )
+            leaving = next(waiting, connection)
+            leaving.turn_away()
+            if leaving is connection:
+                return
         self._arrivals.setdefault(connection.client_id, []).append(connection)
         task = asyncio.get_running_loop().create_task(self._authenticate(connection, event, attempt))
         self._pending[connection] = task
@@ -128,6 +135,7 @@ class Authenticator:
         self, connection: Connection, event: ConnectReceived, attempt: ConnectAttempt
     ) -> None:
         revision = self.revision
+        OUTSIDE_WAITS.set(connection.waits_outside)
         try:
             async with asyncio.timeout(self._entry.timeout):
                 answer = await self._answer(connection, event.packet, attempt)

@@ -14,6 +14,7 @@ from identity.answers import Failure
 from identity.attempt import ConnectAttempt
 from identity.chain import Chain
 from identity.conversation import Challenge, Conversation, Proven
+from identity.waiting import outside_wait
 
 
 class EnhancedAuthentication:
@@ -80,7 +81,8 @@ class EnhancedAuthentication:
             try:
                 connection.core.authenticate(ReasonCode.CONTINUE_AUTHENTICATION, answer.data)
                 connection.changed()
-                data = await expected
+                with outside_wait():
+                    data = await expected
             finally:
                 del self._expected[connection]
             answer = await conversation.respond(data)

@@ -1,6 +1,6 @@
 """Keeps accepted sockets unread until the node is ready for their CONNECT.
 
-A waiting socket costs its descriptor and about 300 bytes. Only so many are in their handshake as there are free places.
+A waiting socket costs its descriptor and about 300 bytes. Handshakes begin only for free places.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ import asyncio
 import time
 from collections import OrderedDict
 from collections.abc import Callable
+from copy import deepcopy
 from typing import Protocol
 
 from contracts.state_record import AdmissionState
@@ -24,9 +25,8 @@ LONGEST_WAIT = 30.0
 """Seconds after which a waiting client is closed, so that it tries again, possibly at another node."""
 _PER_ITERATION = 64  # connects and handshakes that start before connected clients run again
 _CLOSED_PER_ITERATION = 400  # sockets whose clients have left; as many as a port accepts
-_SLOW_HANDSHAKE = 0.5  # seconds; after that, the client or its network is the cause
-_MOST_EXTRA = 2  # times the limit: further handshakes that slow ones allow
-_TICK = 0.05  # seconds between checks of the time limits and the rate
+_TICK = 0.02  # seconds between checks of the time limits and the rate; at least one iteration of the loop
+_HANDSHAKE_TICKS = 3  # by then the node has read and answered the first bytes, and waits for the client
 
 
 class WaitingSocket(Protocol):
@@ -34,6 +34,9 @@ class WaitingSocket(Protocol):
 
     spoke_at: float
     """By `time.monotonic`."""
+
+    def is_preferred(self) -> bool:
+        """Whether its listener or its address is among `SLUICEMQ_PREFERRED_CLIENTS`."""
 
     def has_left(self) -> bool:
         """Whether the client has closed, after sending nothing that must still take effect."""
@@ -49,7 +52,53 @@ class WaitingSocket(Protocol):
 
 
 class ConnectAdmission:
-    """Shared by all listeners of a node. Create it in the event loop."""
+    """Shared by all listeners of a node. Create it in the event loop.
+
+    Preferred clients have a queue and a limit of their own, so they wait only for each other.
+    """
+
+    def __init__(self, counters: Counters, rate: Rate, round_trip: RoundTrip) -> None:
+        """`rate` is the operator's limit on new connections, if any; each queue has that much."""
+        self._ordinary = SocketQueue(counters, rate, round_trip)
+        self._preferred = SocketQueue(counters, deepcopy(rate), round_trip)
+
+    def state(self) -> AdmissionState:
+        """For status reports and metrics. The limit is that of ordinary clients."""
+        ordinary, preferred = self._ordinary.state(), self._preferred.state()
+        return AdmissionState(
+            waiting=ordinary.waiting + preferred.waiting,
+            longest_wait_s=max(ordinary.longest_wait_s, preferred.longest_wait_s),
+            in_progress=ordinary.in_progress + preferred.in_progress,
+            limit=ordinary.limit,
+        )
+
+    def add(self, socket: WaitingSocket) -> None:
+        """Open a socket now or later, or close it."""
+        self._queue(socket.is_preferred()).add(socket)
+
+    def connect_received(self, connection: Connection, client_id: str, start: Callable[[], None]) -> None:
+        """Call `start` now or later, or close the connection."""
+        self._queue(connection.is_preferred).connect_received(connection, client_id, start)
+
+    def handshake_ended(self, connection: Connection) -> None:
+        """A socket has closed."""
+        self._queue(connection.is_preferred).handshake_ended(connection)
+
+    def turn_away(self, socket: WaitingSocket) -> None:
+        """Close a socket that has not been opened, whether or not it was added."""
+        self._queue(socket.is_preferred()).turn_away(socket)
+
+    def close(self) -> None:
+        """Close the connections whose CONNECT is waiting. The ports close their own sockets."""
+        self._ordinary.close()
+        self._preferred.close()
+
+    def _queue(self, is_preferred: bool) -> SocketQueue:
+        return self._preferred if is_preferred else self._ordinary
+
+
+class SocketQueue:
+    """The sockets and CONNECTs that share one limit."""
 
     def __init__(self, counters: Counters, rate: Rate, round_trip: RoundTrip) -> None:
         """`rate` is the operator's limit on new connections, if any."""
@@ -57,9 +106,9 @@ class ConnectAdmission:
         self._loop = asyncio.get_running_loop()
         self._connects = ConnectQueue(counters, ConnectLimit(round_trip), rate, self._changed)
         self._sockets: WaitingList[WaitingSocket] = WaitingList()
-        self._handshakes: OrderedDict[Connection, float] = OrderedDict()
-        """Opened, and without a CONNECT so far; oldest first."""
-        self._slow_handshakes: set[Connection] = set()
+        self._handshakes: OrderedDict[Connection, int] = OrderedDict()
+        """Just opened, and without a CONNECT so far: the tick of each, oldest first."""
+        self._ticks = 0
         self._out_of_turn: set[Connection] = set()
         self._is_scheduled = False
         self._timer: asyncio.TimerHandle | None = None
@@ -72,14 +121,14 @@ class ConnectAdmission:
             waiting=len(self._sockets) + connects.waiting,
             longest_wait_s=round(now - min(oldest_socket_at, connects.oldest_at or now), 1),
             in_progress=connects.in_progress,
-            limit=connects.limit.value,
+            limit=connects.limit.places,
         )
 
     def add(self, socket: WaitingSocket) -> None:
         """Open a socket now or later, or close it."""
         now = time.monotonic()
         if not self._sockets and self._can_open(now):
-            self._handshakes[socket.open()] = now
+            self._handshakes[socket.open()] = self._ticks
         else:
             self._sockets.add(socket, now)
         self._keep_ticking()
@@ -94,7 +143,6 @@ class ConnectAdmission:
 
     def handshake_ended(self, connection: Connection) -> None:
         """A socket has brought its CONNECT, or has closed."""
-        self._slow_handshakes.discard(connection)
         self._out_of_turn.discard(connection)
         if self._handshakes.pop(connection, None) is not None:
             self._changed()
@@ -127,6 +175,7 @@ class ConnectAdmission:
 
     def _tick(self, due_at: float) -> None:
         self._timer = None
+        self._ticks += 1
         self._connects.limit.loop_delayed(time.monotonic() - due_at)
         if not self._is_scheduled:
             self._advance()
@@ -142,8 +191,8 @@ class ConnectAdmission:
             self._changed()
 
     def _apply_time_limits(self, now: float, longest_wait: float) -> None:
-        while self._handshakes and now - next(iter(self._handshakes.values())) > _SLOW_HANDSHAKE:
-            self._slow_handshakes.add(self._handshakes.popitem(last=False)[0])
+        while self._handshakes and self._ticks - next(iter(self._handshakes.values())) >= _HANDSHAKE_TICKS:
+            self._handshakes.popitem(last=False)
         for socket in self._sockets.advance(now):
             if socket.is_pipelined():
                 # Newer sockets would pass it. The queue of CONNECTs knows its client id, and keeps their order (I15).
@@ -156,13 +205,11 @@ class ConnectAdmission:
         """Handshakes begin only for free places, up to half the limit at a time.
 
         Places come free in batches, and a CONNECT that has waited for the next one has used up much of its client's
-        patience. Each slow handshake allows one more, so that neither distant nor stalling clients keep others out.
-        That has a bound, because the handshakes may be slow for their number.
+        patience.
         """
-        limit, queued = self._connects.limit.value, self._connects.in_turn
-        extra = min(len(self._slow_handshakes), _MOST_EXTRA * limit) if queued < limit // 2 else 0
-        room = min(limit - self._connects.in_progress, limit // 2)
-        return len(self._handshakes) + queued < room + extra and not self._rate.wait(now)
+        limit, queued = self._connects.limit.places, self._connects.in_turn
+        room = min(limit - self._connects.in_progress, (limit + 1) // 2)
+        return len(self._handshakes) + queued < room and not self._rate.wait(now)
 
     def _open_some(self, now: float) -> None:
         most, most_closed = _PER_ITERATION, _CLOSED_PER_ITERATION
@@ -174,4 +221,4 @@ class ConnectAdmission:
             else:
                 most -= 1
                 self._sockets.serve(socket)
-                self._handshakes[socket.open()] = now
+                self._handshakes[socket.open()] = self._ticks

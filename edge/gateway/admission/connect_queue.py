@@ -1,7 +1,7 @@
 """Holds each CONNECT until the node has a place for it.
 
-A connect has a place only while the node owes the client something: its CONNACK, its queued messages, or the answer
-to its first SUBSCRIBE. A client that is slow to send therefore holds none.
+A connect has a place only while the cluster owes the client something: its CONNACK, its queued messages, or the answers
+to its first packets. While it waits for the client or for an authentication service, it holds none.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from telemetry.counters import Counters
 log = logging.getLogger(__name__)
 
 _PLACES_PER_CLIENT = 2  # so that a second connection can supersede one that is stuck
-_FIRST_SUBSCRIBE = 10.0  # seconds after the CONNACK within which a SUBSCRIBE is part of the connect
+# What a client sends is part of its connect for so many seconds after the CONNACK, or so many reads and writes.
+_FIRST_SECONDS, _FIRST_STEPS = 10.0, 32
 
 
 class _Stage(Enum):
@@ -34,8 +35,7 @@ class _Stage(Enum):
     CONNECTING = auto()
     """Until the CONNACK."""
     ACCEPTED = auto()
-    """It may still bring its first SUBSCRIBE."""
-    SUBSCRIBING = auto()
+    """It may still bring its first SUBSCRIBEs and publishes."""
 
 
 @dataclass(slots=True, eq=False)
@@ -44,6 +44,7 @@ class _Connect:
     client_id: str
     stage: _Stage = _Stage.WAITING
     accepted_at: float = 0.0
+    steps: int = 0
 
 
 class ConnectQueue:
@@ -77,7 +78,7 @@ class ConnectQueue:
 
     @property
     def in_progress(self) -> int:
-        """Places taken. SUBSCRIBEs do not wait for one, so it can exceed the limit."""
+        """Places taken. Packets after the CONNECT do not wait for one, so it can exceed the limit."""
         return len(self._places)
 
     @property
@@ -126,7 +127,7 @@ class ConnectQueue:
             self._close(connect, time.monotonic())
 
     def _can_start(self, now: float) -> bool:
-        return bool(self._startable) and len(self._places) < self.limit.value and not self._rate.wait(now)
+        return bool(self._startable) and len(self._places) < self.limit.places and not self._rate.wait(now)
 
     def _start_some(self, now: float, most: int) -> None:
         while most and self._can_start(now):
@@ -169,24 +170,26 @@ class ConnectQueue:
             self._counters.connects_abandoned += connect.stage is _Stage.WAITING
             self._end(connect, now)
             return
-        if state is not State.CONNECTED:
+        if connect.stage is _Stage.WAITING:
             return
-        if connect.stage is _Stage.CONNECTING:
-            self._answered(connect, now)
-            connect.stage, connect.accepted_at = _Stage.ACCEPTED, now
-        if connection.core.has_unconfirmed_changes:
-            connect.stage = _Stage.SUBSCRIBING
-        if connection.core.has_unconfirmed_changes or connection.has_initial_messages:
+        if state is State.CONNECTED:
+            if connect.stage is _Stage.CONNECTING:
+                self._answered(connect, now)
+                connect.stage, connect.accepted_at = _Stage.ACCEPTED, now
+            connect.steps += 1
+            if connect.steps > _FIRST_STEPS or now - connect.accepted_at > _FIRST_SECONDS:
+                self._end(connect, now)
+                return
+            self.limit.packets_waiting(id(connect), connection.core.unanswered, now)
+        if _is_owed(connection):
             self._places.setdefault(connect, now)
             self._on_change()
-        elif connect.stage is _Stage.SUBSCRIBING or now - connect.accepted_at > _FIRST_SUBSCRIBE:
-            self._end(connect, now)
         elif self._places.pop(connect, None) is not None:
             self._on_change()
 
     def _answered(self, connect: _Connect, now: float) -> None:
         """The CONNECT is over, so the client's next one may follow."""
-        if connect.stage is _Stage.CONNECTING:
+        if connect.stage is _Stage.CONNECTING and connect in self._places:
             self.limit.finished(self._places[connect], now, has_left=_has_left(connect.connection))
         if connect.client_id:
             connects = self._by_client[connect.client_id]
@@ -215,6 +218,16 @@ class ConnectQueue:
             connect.connection.disconnect(ReasonCode.SERVER_BUSY)
         else:
             connect.connection.turn_away()
+
+
+def _is_owed(connection: Connection) -> bool:
+    """Whether a started connect waits for the cluster."""
+    core = connection.core
+    if core.state is not State.CONNECTED:
+        return not connection.outside_waits
+    if connection.has_initial_messages:
+        return core.has_room and not connection.is_congested
+    return core.has_unconfirmed_changes or core.has_backlog or connection.held_bytes > 0
 
 
 def _has_left(connection: Connection) -> bool:

@@ -1,10 +1,12 @@
 """How many connects a node has in progress, from the time that they take. Pure.
 
-A few connects at a time take the *base* time, which is mostly round trips to Kafka or an authentication service. More
+A few connects at a time take the *base* time, which is mostly round trips to Kafka, or a password check. More
 of them share those round trips and cost less each, until the node or the session owners are busy; from then on they
 only take longer. So the limit is scaled to keep a connect somewhat above the base time. Many edges that overload one
 coordinator all see its delay, and all back off. The limit also falls if connects delay the event loop, because each
 message of a connected client needs several of its iterations, and if clients leave before their CONNACK.
+
+The limit counts ordinary connects, which bring a SUBSCRIBE and a publish. While clients bring more, fewer fit into it.
 """
 
 from __future__ import annotations
@@ -34,6 +36,7 @@ _FEWEST_ROUND_TRIPS = 7  # of a connect; Kafka can slow down after the base time
 _LARGEST_STEP = 2.0  # factor by which one round changes the limit
 _ROUND = 1.0  # seconds after which a round ends with the samples that it has
 _QUIET = 5.0  # seconds without a connect; the next storm may be of a more expensive kind
+_ORDINARY_PACKETS, _MOST_PACKETS = 2, 32  # that follow a CONNACK at once; more are traffic
 _HOLD_FACTOR = 3.0  # times the longer target
 
 
@@ -50,6 +53,15 @@ class ConnectLimit:
         self._peak = self._left = 0
         self._loop_delay = 0.0
         self._round_began_at = self._active_at = 0.0
+        self._packets: dict[int, int] = {}
+        """For the latest clients, the most packets that each has had waiting."""
+        self._weight = 1.0
+        self._weighed_at = 0.0
+
+    @property
+    def places(self) -> int:
+        """How many connects of the present kind may be in progress."""
+        return max(round(self.value / self._weight), min(self.value, LOWEST))
 
     @property
     def target(self) -> float:
@@ -71,7 +83,19 @@ class ConnectLimit:
         if in_progress == 1 and now - self._active_at > _QUIET:
             self._tolerance = 1.0
             self._begin_round(INITIAL, now)
-        self._peak, self._active_at = max(self._peak, in_progress), now
+        if now - self._weighed_at > _QUIET:
+            self._packets, self._weight = {}, 1.0
+        self._peak = max(self._peak, round(in_progress * self._weight))
+        self._active_at = now
+
+    def packets_waiting(self, client: int, count: int, now: float) -> None:
+        """So many of a new client's packets wait for their answers."""
+        if min(count, _MOST_PACKETS) <= self._packets.get(client, 0):
+            return
+        self._packets[client], self._weighed_at = min(count, _MOST_PACKETS), now
+        if len(self._packets) > LOWEST:
+            del self._packets[next(iter(self._packets))]
+            self._weight = max(median(self._packets.values()) / _ORDINARY_PACKETS, 1.0)
 
     def finished(self, began_at: float, now: float, *, has_left: bool) -> None:
         """A connect has been answered, or is stuck. `has_left` if its client no longer waits for the answer."""
@@ -80,7 +104,7 @@ class ConnectLimit:
             return
         self._samples.append(now - began_at)
         self._left += has_left
-        if len(self._samples) >= self.value // 2 or now - self._round_began_at >= _ROUND:
+        if len(self._samples) >= self.places // 2 or now - self._round_began_at >= _ROUND:
             change = max(1 + _LEAVING_SHARE - self._left / len(self._samples), 1 / _LARGEST_STEP)
             self._tolerance = min(max(self._tolerance * change, _LEAST_TOLERANCE), 1.0)
             self._begin_round(self._next_value(median(self._samples)), now)
@@ -101,4 +125,6 @@ class ConnectLimit:
 
     def _begin_round(self, value: int, now: float) -> None:
         self.value, self._round_began_at = value, now
-        self._samples, self._peak, self._left, self._loop_delay = [], 0, 0, 0.0
+        self._samples = []
+        self._peak = self._left = 0
+        self._loop_delay = 0.0

@@ -85,11 +85,13 @@ class Connection(ClientState, asyncio.Protocol):
         "is_backlog_full",
         "is_congested",
         "is_paused",
+        "is_preferred",
         "is_slow",
         "left",
         "max_unsent_bytes",
         "on_flush",
         "origin",
+        "outside_waits",
     )
 
     def __init__(
@@ -121,6 +123,10 @@ class Connection(ClientState, asyncio.Protocol):
         """Called when the socket has closed, for the connection limit."""
         self.on_flush: Callable[[], None] | None = None
         """Called after each change, while the admission follows its connect."""
+        self.is_preferred = False
+        """Whether it passes the other clients in the admission."""
+        self.outside_waits = 0
+        """Above 0 while its authentication waits for the client or for another service."""
         self._handler = handler
         self._outbox = outbox
         self._tracing = tracing
@@ -146,6 +152,7 @@ class Connection(ClientState, asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(high=min(self.max_unsent_bytes, WRITE_BYTES))
         self._handler.opened()
+        self.core.restart_connect_timeout(self._loop.time())  # a TLS handshake has its own limit
         self._watch_deadline()
 
     def data_received(self, data: bytes) -> None:
@@ -256,6 +263,11 @@ class Connection(ClientState, asyncio.Protocol):
         if not self._dirty:
             self._dirty = True
             self._outbox.add(self)
+
+    def waits_outside(self, change: int) -> None:
+        """See `identity.waiting`."""
+        self.outside_waits += change
+        self.changed()
 
     def react(self) -> None:
         """Handle the core's events and schedule a flush."""

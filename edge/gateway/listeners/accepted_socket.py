@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import select
 import socket
 import time
 from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from typing import Protocol
 
 from edge.gateway.connections.connection import Connection
@@ -40,6 +42,10 @@ class Guards:
     """Includes connections that wait or are being checked; 0 for no limit."""
     rates: AddressRates | None = None
     """Shared by all listeners; None for no limit."""
+    preferred: tuple[IPv4Network | IPv6Network, ...] = ()
+    """The networks whose clients pass the others."""
+    yields_after: float = math.inf
+    """Seconds after which an unfinished handshake makes room for a new socket, at a limit."""
 
 
 class Port(Protocol):
@@ -58,7 +64,7 @@ class Port(Protocol):
         """It was closed unread."""
 
     def create_connection(self, accepted: AcceptedSocket) -> tuple[Connection, asyncio.Protocol]:
-        """Its turn has come. This starts its CONNECT timeout."""
+        """Its turn has come."""
 
     def handed_over(self, accepted: AcceptedSocket) -> None:
         """Its handshake has ended, in whatever way."""
@@ -106,6 +112,15 @@ class AcceptedSocket:
             self.spoke_at = time.monotonic()
             port.spoke(self)
 
+    def is_preferred(self) -> bool:
+        """See `WaitingSocket`. Behind a proxy, the client's own address counts."""
+        address, networks = self._origin or self._address, self._port.guards.preferred
+        if not networks or not isinstance(address, tuple):
+            return False
+        host = ip_address(address[0])
+        host = getattr(host, "ipv4_mapped", None) or host
+        return any(host in network for network in networks)
+
     def has_left(self) -> bool:
         """See `WaitingSocket`."""
         poll = select.poll()
@@ -128,6 +143,7 @@ class AcceptedSocket:
         """See `WaitingSocket`."""
         connection, protocol = self._port.create_connection(self)
         connection.origin = self._origin
+        connection.is_preferred = self.is_preferred()
         if self._port.guards.is_plain:
             connection.connect_sent_at = self.spoke_at
         self._task = self._port.loop.create_task(self._hand_over(connection, protocol))

@@ -34,6 +34,8 @@ class DescriptorBudget:
         """Whether one more socket may stay open. If necessary, this closes the oldest that is silent or waits."""
         if sum(port.connections for port in self._ports) < self.most:
             return True
+        if any(port.close_overdue() for port in self._ports):
+            return True
         if unread := [oldest for port in self._ports if (oldest := port.oldest_unread) is not None]:
             self._admission.turn_away(min(unread, key=attrgetter("spoke_at")))
             return True

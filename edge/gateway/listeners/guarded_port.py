@@ -11,6 +11,7 @@ import errno
 import logging
 import os
 import socket
+import time
 from collections import OrderedDict
 from collections.abc import Callable
 
@@ -50,7 +51,8 @@ class GuardedPort:
         self._admission, self._make_room = admission, make_room
         self._sockets: list[socket.socket] = []
         self._unread: OrderedDict[AcceptedSocket, None] = OrderedDict()
-        self._opening: set[AcceptedSocket] = set()
+        self._opening: OrderedDict[AcceptedSocket, float] = OrderedDict()
+        """When each handshake began."""
         self._connections: set[Connection] = set()
         self._resuming: asyncio.TimerHandle | None = None
 
@@ -98,6 +100,18 @@ class GuardedPort:
         for accepted in self._opening:
             accepted.cancel()
 
+    def close_overdue(self) -> bool:
+        """Close the oldest socket that has not begun or finished its handshake for long; False if there is none."""
+        before = time.monotonic() - self.guards.yields_after
+        if (unread := self.oldest_unread) is not None and unread.spoke_at < before:
+            self._admission.turn_away(unread)
+            return True
+        if self._opening and next(iter(self._opening.values())) < before:
+            self._counters.connects_turned_away += 1
+            self._opening.popitem(last=False)[0].cancel()
+            return True
+        return False
+
     # from accepted sockets
 
     def is_within_rate(self, address: object) -> bool:
@@ -122,13 +136,13 @@ class GuardedPort:
         connection, protocol = self._shell()
         connection.left = self.closed
         del self._unread[accepted]
-        self._opening.add(accepted)
+        self._opening[accepted] = time.monotonic()
         self._connections.add(connection)
         return connection, protocol
 
     def handed_over(self, accepted: AcceptedSocket) -> None:
         """See `Port`."""
-        self._opening.discard(accepted)
+        self._opening.pop(accepted, None)
 
     def handshake_failed(self, address: object, error: Exception) -> None:
         """See `Port`."""
@@ -172,7 +186,7 @@ class GuardedPort:
 
     def _is_allowed(self, address: object) -> bool:
         maximum = self.guards.max_connections
-        if maximum and self.connections >= maximum:
+        if maximum and self.connections >= maximum and not self.close_overdue():
             self._counters.connections_over_limit += 1
             log.info("Rejected a connection from %s: the limit of %d is reached", address, maximum)
             return False

@@ -60,16 +60,16 @@ class Listeners:
         self._certificates = list(certificates.values())
         self.expiries = ExpiryCollector(lambda: {name: one.expiries for name, one in certificates.items()})
         self._rates = rates
-        self._guards_of_tcp = self._guards(config.tcp_proxied, config.tcp_max_connections, is_plain=True)
-        self._guards_of_websocket = self._guards(config.ws_proxied, config.ws_max_connections)
+        self._guards_of_tcp = self._guards("tcp", config.tcp_proxied, config.tcp_max_connections)
+        self._guards_of_websocket = self._guards("ws", config.ws_proxied, config.ws_max_connections)
         self._guards_of_tls = self._guards_of_wss = None
         if config.tls_enabled:
             self._guards_of_tls = self._guards(
-                config.tls_proxied, config.tls_max_connections, certificates["TLS"]
+                "tls", config.tls_proxied, config.tls_max_connections, certificates["TLS"]
             )
         if config.wss_enabled:
             self._guards_of_wss = self._guards(
-                config.wss_proxied, config.wss_max_connections, certificates["WSS"]
+                "wss", config.wss_proxied, config.wss_max_connections, certificates["WSS"]
             )
 
     async def open(self) -> dict[str, object]:
@@ -135,22 +135,23 @@ class Listeners:
 
     def _guards(
         self,
+        listener: str,
         own_proxied: bool | None,
         maximum: int,
         certificates: Certificates | None = None,
-        *,
-        is_plain: bool = False,
     ) -> Guards:
         config = self._config
         is_proxied = config.is_proxied(own_proxied)
         return Guards(
             handshake_timeout=config.handshake_timeout,
             silence_timeout=config.handshake_timeout if certificates or is_proxied else self._connect_timeout,
-            is_plain=is_plain,
+            is_plain=listener == "tcp",
             certificates=certificates,
             is_proxied=is_proxied,
             max_connections=maximum,
             rates=self._rates,
+            preferred=config.preferred_networks(listener),
+            yields_after=self._connect_timeout,
         )
 
     def _shell(self) -> tuple[Connection, asyncio.Protocol]:

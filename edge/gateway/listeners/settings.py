@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Self
 
-from pydantic import model_validator
+from pydantic import field_validator, model_validator
 
 from configuration.sections.listeners import ListenerSection, TlsSection
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
 
+_LISTENERS = ("tcp", "tls", "ws", "wss")
 WEBSOCKET_PATH = "/mqtt"
 """The path that is announced, and the default of most clients. Any other works too, as in Mosquitto."""
 
@@ -56,6 +58,25 @@ class ListenerSettings(ListenerSection, TlsSection):
                 )
             loaded[name] = Certificates(name, files)
         return loaded
+
+    def preferred_networks(self, listener: str) -> tuple[IPv4Network | IPv6Network, ...]:
+        """Those whose clients go first on a listener."""
+        names = ("0.0.0.0/0", "::/0") if listener in self.preferred_clients else self.preferred_clients
+        return tuple(ip_network(name, strict=False) for name in names if name not in _LISTENERS)
+
+    @field_validator("preferred_clients")
+    @classmethod
+    def _preferred_clients_are_known(cls, given: tuple[str, ...]) -> tuple[str, ...]:
+        names = tuple(name.lower() for name in given)
+        for name in sorted(set(names).difference(_LISTENERS)):
+            try:
+                ip_network(name, strict=False)
+            except ValueError:
+                raise ValueError(
+                    f"{name!r} is neither a network nor a listener: write an address, a network such as 10.1.0.0/16,"
+                    f" or one of {', '.join(_LISTENERS)}"
+                ) from None
+        return names
 
     @model_validator(mode="after")
     def _some_listener_is_enabled(self) -> Self:

@@ -103,3 +103,16 @@ def test_a_delayed_event_loop_lowers_the_limit_but_not_to_nothing():
         values.append(limit.value)
     assert values == sorted(values, reverse=True)
     assert INITIAL < values[-1] < 100
+
+
+def test_fewer_connects_fit_while_most_clients_bring_many_packets():
+    limit = new_limit()
+    storm([limit], delay=0.02, per_second=10_000, seconds=3)
+    for client, packets in enumerate([2] * 20 + [1_000]):
+        limit.packets_waiting(client, packets, 104)
+    assert limit.places == HIGHEST
+    for client in range(100, 120):
+        limit.packets_waiting(client, 20, 104)
+    assert limit.places == HIGHEST // 10
+    limit.began(1, 200)
+    assert limit.places == INITIAL

@@ -1,15 +1,27 @@
 """Admission on real sockets, in front of a fake gateway whose CONNECTs finish when the test says so."""
 
 import asyncio
+import time
 from contextlib import asynccontextmanager
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
+from bench.fleet import websocket
+from edge.gateway.access.admitted import Admitted
+from edge.gateway.access.authenticator import Authenticator, Entry
 from edge.gateway.admission import admission, limit, waiting_list
 from edge.gateway.admission.limit import ConnectLimit
+from edge.gateway.listeners.settings import ListenerSettings
 from edge.mqtt.packets import Connect, PingReq, Publish, Subscribe, Subscription, Will
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
+from identity import waiting
+from identity.answers import Skipped
+from identity.chain import OPEN, Chain
+from identity.providers.http_service import HttpProvider, ServiceCall
+from tests.edge.gateway.access.harness import Quick
 from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
 from tests.edge.gateway.listeners.guarded.test_proxied import LINE
 from tests.edge.gateway.listeners.guarded.tls_clients import V5, client_context, heard, tls_client
@@ -51,8 +63,10 @@ class Node:
     def state(self):
         return self.gateway.admission.state()
 
-    async def send(self, data, address=None):
-        reader, writer = await asyncio.open_connection(*(address or self.listeners.tcp))
+    async def send(self, data, address=None, source="127.0.0.1"):
+        reader, writer = await asyncio.open_connection(
+            *(address or self.listeners.tcp), local_addr=(source, 0)
+        )
         self._writers.append(writer)
         writer.write(self._header + data)
         return reader, writer
@@ -117,7 +131,7 @@ async def test_places_that_come_free_together_go_to_the_newest_clients():
         for number in range(20):
             await node.send(hello(f"c{number}"))
             await node.until_waiting(number + 1)
-        await eventually(lambda: not node.gateway.admission._sockets._recent, "all are overdue")
+        await eventually(lambda: not node.gateway.admission._ordinary._sockets._recent, "all are overdue")
         node.answer()
         await eventually(lambda: len(node.started) == 2 * PLACES, "the next connects")
         assert sorted(node.started[PLACES:]) == ["c16", "c17", "c18", "c19"]
@@ -171,9 +185,8 @@ async def test_sockets_without_a_connect_keep_nobody_out(sent):
         assert node.state.in_progress == 1
 
 
-async def test_slow_handshakes_do_not_let_ever_more_begin(monkeypatch):
+async def test_slow_handshakes_do_not_let_ever_more_begin():
     """Each costs CPU at both ends, so their number must follow what the node can go on to serve."""
-    monkeypatch.setattr(admission, "_SLOW_HANDSHAKE", 0.01)
     async with open_node(connect_timeout=600) as node:
         slow = [await node.send(hello(f"slow{number}")[:1]) for number in range(30)]
         await eventually(lambda: node.counters.connections == 30, "their handshakes have begun")
@@ -268,3 +281,85 @@ async def test_waiting_sockets_give_up_their_descriptors_oldest_first():
         reader, _ = await node.send(hello("too many"))
         assert await heard(reader) == b""
         assert (node.counters.connects_turned_away, node.counters.connections_over_limit) == (30, 1)
+
+
+async def test_a_handshake_that_waits_for_its_client_holds_no_place(monkeypatch):
+    """However little time has passed."""
+    monkeypatch.setattr(admission, "time", SimpleNamespace(monotonic=lambda now=time.monotonic(): now))  # noqa: B008
+    async with open_node(ws_enabled=True, connect_timeout=600) as node:
+        for _ in range(3 * PLACES):
+            reader, _ = await node.send(request(), node.listeners.websocket)
+            assert b" 101 " in await within(reader.readuntil(b"\r\n\r\n"))
+
+
+@pytest.mark.parametrize("preferred", ["10.0.0.0/8, 127.0.0.8/30", "WS"])
+async def test_preferred_clients_pass_the_queue(preferred):
+    async with open_node(ws_enabled=True, preferred_clients=preferred) as node:
+        await node.fill()
+        reader, writer = await node.send(request(), node.listeners.websocket, "127.0.0.9")
+        await within(reader.readuntil(b"\r\n\r\n"))
+        writer.write(websocket.frame(hello("backend")))
+        await eventually(lambda: node.started[PLACES:] == ["backend"], "only the backend has started")
+
+
+async def test_a_proxys_own_address_makes_nobody_preferred():
+    async with open_node(proxied=True, preferred_clients="127.0.0.1") as node:
+        await node.fill()
+        assert node.gateway.admission._preferred.state().in_progress == 0
+
+
+def test_an_unknown_preferred_client_is_named():
+    with pytest.raises(ValueError, match="'backend-1' is neither a network nor a listener"):
+        ListenerSettings(preferred_clients="tcp,backend-1")
+
+
+@pytest.mark.parametrize("hangs", ["service", "database"])
+async def test_a_provider_that_hangs_keeps_no_other_providers_client_out(hangs, monkeypatch):
+    async def never(*_):
+        await asyncio.Event().wait()
+
+    async def closed():
+        pass
+
+    monkeypatch.setattr(waiting, "_SILENCE", 0 if hangs == "database" else 600)
+    hanging = SimpleNamespace(name="hanging", authenticate=never, post_json=never, close=closed)
+    if hangs == "service":
+        hanging = HttpProvider(hanging, ServiceCall(url="unused", timeout=600))
+    staff = Quick(lambda attempt: OPEN if attempt.client_id == "staff" else Skipped("unknown"))
+    async with open_node() as node:
+        gateway, accepted = node.gateway, []
+        entry = Entry(
+            Chain([staff, hanging]),
+            Admitted(print),
+            node.counters,
+            lambda one, _: accepted.append(one),
+            600,
+            most_at_a_time=20,
+        )
+        authenticator = Authenticator(entry)
+        gateway.ended = lambda one, _: authenticator.ended(one)
+        gateway.connect_received = lambda one, event: gateway.admission.connect_received(
+            one, event.packet.client_id, partial(authenticator.connect, one, event)
+        )
+        for number in range(25):
+            await node.send(hello(f"device{number}"))
+        await eventually(lambda: node.counters.connects_turned_away == 5, "the oldest have given way")
+        await node.send(hello("staff"))
+        await eventually(lambda: accepted, "the other provider's client is accepted")
+        accepted[0].turn_away()
+        await authenticator.close()
+
+
+async def test_first_publishes_take_a_place_but_later_traffic_does_not():
+    async with open_node() as node:
+        node.answer_from_now_on()
+        reader, writer = await node.send(hello("c"))
+        await eventually(lambda: node.started and not node.state.in_progress, "it is accepted")
+        node.gateway.inside[0].held_bytes = 1  # a publish waits for Kafka
+        places = []
+        for _ in range(40):
+            writer.write(write_packet(PingReq(), V5))
+            await within(reader.readuntil(b"\xd0\x00"))
+            places.append(node.state.in_progress)
+        node.gateway.inside[0].held_bytes = 0
+        assert (places[0], places[-1]) == (1, 0)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+from contextlib import suppress
 from typing import Any, Literal, cast
 from unittest.mock import Mock
 
@@ -14,6 +15,8 @@ from paho.mqtt.enums import CallbackAPIVersion
 from websockets.asyncio.client import connect
 from websockets.typing import Subprotocol
 
+from bench.fleet.links import TlsHandshake
+from configuration.sections.listeners import ListenerSection
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.limits.rate import Rate
@@ -33,6 +36,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
     V5,
     client_context,
     connect_packet,
+    heard,
     tls_client,
 )
 from tests.live.peers import eventually
@@ -110,11 +114,42 @@ async def test_only_permitted_tls_versions_are_negotiated(
 
 
 async def test_a_handshake_without_connect_is_closed(authority: Authority, settings: dict[str, Any]) -> None:
-    """The time for a CONNECT runs from the socket's opening, the handshake included."""
     async with open_listeners(**settings, connect_timeout=0.5) as (fake_gateway, listeners):
         async with tls_client(listeners.tls, client_context(authority)) as client:
             assert await within(client.reader.read()) == b""
         await within(fake_gateway.ends.get())
+
+
+async def test_a_slow_handshake_does_not_use_up_the_time_for_the_connect(authority, settings):
+    assert ListenerSection().handshake_timeout > 25
+    async with open_listeners(**settings, connect_timeout=1.0) as (fake_gateway, listeners):
+        reader, writer = await asyncio.open_connection(*listeners.tls)
+        handshake = TlsHandshake(client_context(authority))
+        writer.write(handshake.hello)
+        await asyncio.sleep(1.2)  # it verifies the certificate
+        while not handshake.unsent.pending:
+            handshake.received.write(await within(reader.read(65_536)))
+            with suppress(ssl.SSLWantReadError):
+                handshake.tls.do_handshake()
+        writer.write(handshake.unsent.read())
+        await eventually(lambda: fake_gateway.counters.connections, "the handshake has ended")
+        handshake.tls.write(connect_packet("small"))
+        writer.write(handshake.unsent.read())
+        await eventually(lambda: fake_gateway.inside, "it is connected")
+        writer.close()
+        await within(fake_gateway.ends.get())
+
+
+@pytest.mark.parametrize("sent", [b"", b"\x16"], ids=["silent", "stalling"])
+async def test_an_overdue_handshake_gives_way_at_the_connection_limit(authority, settings, sent):
+    async with open_listeners(**settings, connect_timeout=1.0, tls_max_connections=1) as (_, listeners):
+        reader, writer = await asyncio.open_connection(*listeners.tls)
+        writer.write(sent)
+        await asyncio.sleep(1.5)
+        async with tls_client(listeners.tls, client_context(authority)) as client:
+            await client.enter("next")
+        assert await heard(reader) == b""
+        writer.close()
 
 
 async def test_a_client_that_does_not_read_is_marked_slow_and_can_be_closed(
