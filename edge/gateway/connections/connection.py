@@ -417,7 +417,7 @@ class Connection(ClientState, asyncio.Protocol):
         """Before closing. Without QoS 0, which the transport would hold outside the node's budget."""
         unsent, self._unsent = self._unsent, None
         if unsent is not None:
-            self._outbox.counters.dropped_slow += unsent.drop_qos0()
+            self._outbox.counters.drop("dropped_slow", self.client_id, unsent.drop_qos0())
             self._write(transport, unsent.take(unsent.size))
             self._limit_unsent()
 
@@ -650,7 +650,7 @@ class Connection(ClientState, asyncio.Protocol):
         self.log_oversize(event.size)
 
     def _delivery_dropped(self, event: DeliveryDropped) -> None:
-        count_dropped(self._outbox.counters, event.outcome)
+        count_dropped(self._outbox.counters, event.outcome, self.client_id)
 
 
 _HANDLERS: dict[type, Callable[[Connection, Any], None]] = {

@@ -37,7 +37,7 @@ class DropLog:
             self._count, self._next_at = 0, now + _INTERVAL
 
 
-def count_dropped(counters: Counters, outcome: DeliveryOutcome, client_id: str = "") -> None:
+def count_dropped(counters: Counters, outcome: DeliveryOutcome, client_id: str) -> None:
     """Count a message by the reason for which the core dropped it, if it did."""
     if outcome is DeliveryOutcome.DROPPED_TOO_LARGE:
         counters.drop("dropped_large", client_id)
