@@ -61,12 +61,12 @@ _CONSUMER = {
     "enable.auto.commit": False,
     "auto.offset.reset": "earliest",  # skip only what retention has deleted
     "isolation.level": "read_committed",
-    "fetch.max.bytes": 16 << 20,  # Kafka exceeds this and the next limit for a single larger record
+    "fetch.max.bytes": 8 << 20,  # Kafka exceeds this and the next limit for a single larger record
     "fetch.message.max.bytes": MAX_ROUTED_RECORD_BYTES,
     # Above either limit it fetches no more. librdkafka counts only the bytes of values, but properties and wills are
     # in headers. So the count is low too, and a reader under back-pressure holds little more than one fetch (I24).
     "queued.max.messages.kbytes": 8_192,
-    "queued.min.messages": 32,
+    "queued.min.messages": 8,
     "fetch.queue.backoff.ms": 2,  # between looks at a full queue; the default is a second
 }
 

@@ -21,7 +21,7 @@ from admin.stack.administration import Administration, administration_at
 from admin.stack.data_folder import DataFolder, locked_data_folder
 from admin.stack.gateway import MqttAddress, coordinator_part, gateway_addresses, gateway_part, node_ids
 from admin.stack.heaps import PACKET_VARIABLE, packet_limit, router_heap
-from admin.stack.integrations import StackIntegrations, forget_removed
+from admin.stack.integrations import StackIntegrations, forget_removed, preferring_worker
 from admin.stack.jars import ensure_jars, login_environment
 from admin.stack.java import find_java
 from admin.stack.kafka import HEAP_MIB, KafkaBroker
@@ -497,9 +497,12 @@ class _Launcher:
         coordinators = node_ids("coordinator", options.coordinators)
         for node in coordinators:
             self.start(coordinator_part(node, bootstrap, store, options.gateway_settings))
+        settings = options.gateway_settings
+        if options.integrations:
+            settings = preferring_worker(settings, options.host)
         for index, address in enumerate(mqtt):
             role = "combined" if index < options.gateways else "edge"
-            self.start(gateway_part(address, bootstrap, store, options.gateway_settings, role))
+            self.start(gateway_part(address, bootstrap, store, settings, role))
         for node in coordinators:
             self.supervisor.wait_for(node, gateway.COORDINATING, gateway.SECONDS_TO_START)
             report(f"Coordinator {node} is running; metrics {self.metrics.urls[node]}")

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import shutil
+import socket
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -21,6 +22,7 @@ from configuration.errors import ConfigurationError
 from configuration.integrations.bridge import BrokerUrl
 from configuration.integrations.file import read_integrations
 from configuration.integrations.values import Secret, Table
+from configuration.sections.listeners import ListenerSection
 from contracts.state_record import IntegrationState, integration_key
 from kafkaio.settings_log import SettingsLog
 
@@ -32,6 +34,7 @@ STARTED = "INTEGRATING"
 """Printed, followed by JSON, once each integration has made its first attempt."""
 SECONDS_TO_START = 600.0
 """The Spark job takes about as long as the router."""
+_PREFERRED = "SLUICEMQ_PREFERRED_CLIENTS"
 _ANY_ADDRESS = ("", "0.0.0.0")  # noqa: S104  # nosec B104
 
 
@@ -57,8 +60,7 @@ class StackIntegrations:
         command = [sys.executable, "-m", "admin", "integrate", str(self._file), "--no-kafka-job", *shared]
         if "url" not in self._tables.broker.model_fields_set:
             for address in mqtt:
-                host = LOOPBACK if address.host in _ANY_ADDRESS else address.host
-                command += ["--broker", str(BrokerUrl(host, address.port))]
+                command += ["--broker", str(BrokerUrl(_own_host(address.host), address.port))]
         return Part(WORKER, command, (STARTED,), {"PYTHONUNBUFFERED": "1"})
 
     def _kafka_job(self, data: DataFolder, shared: list[str]) -> Part:
@@ -68,6 +70,18 @@ class StackIntegrations:
         return replace(
             kafka_job_part(data.integrations / "checkpoint", flags), environment=submit_environment()
         )
+
+
+def preferring_worker(settings: Mapping[str, str], host: str) -> dict[str, str]:
+    """The settings of gateways on this host, with the worker's addresses among their preferred clients."""
+    given = settings.get(_PREFERRED) or ListenerSection.configured().get("preferred_clients") or []
+    own = {str(found[4][0]) for found in socket.getaddrinfo(_own_host(host), None)}
+    names = map(str, given if isinstance(given, list) else [given])
+    return {**settings, _PREFERRED: ",".join([*names, *sorted({LOOPBACK, "::1", *own})])}
+
+
+def _own_host(host: str) -> str:
+    return LOOPBACK if host in _ANY_ADDRESS else host
 
 
 def kafka_job_part(checkpoint: Path, flags: Sequence[str]) -> Part:

@@ -63,7 +63,8 @@ class ReadAhead:
         self._evicted(messages)
 
     def close(self) -> None:
-        """Its connection has ended."""
+        """Its connection has ended. This also breaks the cycles with its feed, because full collections are rare."""
+        self.requeuing, self._evicted = None, lambda _messages: None
         self.messages.clear()
         self.size = 0
         self.charge()
