@@ -60,6 +60,8 @@ class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """After the loss of a node, that may be any of so many oldest QoS 2 messages."""
     counts_memory: bool = False
     """Whether a message costs its `Message.memory_bytes` of credit. An edge before 0.5.0 counts only payloads."""
+    is_repeated: bool = False
+    """Whether the connection has asked before, so that its client may have been connected for some time."""
 
 
 class Credit(msgspec.Struct, frozen=True, array_like=True, tag=True):

@@ -38,6 +38,8 @@ class Attachment:
         self.next_offset = resume.next_offset if resume else 0
         """Where it has to catch up from. Earlier messages are ignored."""
         self.backlog_end = resume.backlog_end if resume else 0
+        self.connected_from = 0 if attach.is_repeated else None
+        """Records from this offset on may have been written while its client was connected."""
         self.sent = attach.sent
         self.most_unknown = min(attach.most_unknown, _MAX_MESSAGES)
         self.max_messages = min(attach.max_messages, _MAX_MESSAGES)

@@ -31,6 +31,8 @@ class _Loaded(NamedTuple):
     backlog: Backlog
     end: int
     overflow: Overflow
+    is_late: bool
+    """Whether the store may have trimmed the queue since its client connected."""
 
 
 class BacklogLoader:
@@ -63,6 +65,8 @@ class BacklogLoader:
 
     def load(self, attachment: Attachment) -> None:
         """Load an attachment, retrying until it is closed."""
+        if attachment.connected_from is None:
+            attachment.connected_from = self._cursor.position
         self._batches.add(attachment)
 
     def stop(self) -> None:
@@ -89,8 +93,10 @@ class BacklogLoader:
                 attachment.loaded(backlog, own_end)
                 self._loaded(attachment)
                 continue
-            loaded = _Loaded(attachment, backlog, own_end, own.overflow)
-            if own.trimmed or attachment.most_unknown or attachment.is_resumed:
+            newest = max((own.overflow.last, *(one.offset for one in own.messages[-1:]), *own.unread[-1:]))
+            is_late = own.overflow.unsettled > 0 and newest >= (attachment.connected_from or 0)
+            loaded = _Loaded(attachment, backlog, own_end, own.overflow, is_late)
+            if is_late or own.trimmed or attachment.most_unknown or attachment.is_resumed:
                 self._slow.add(loaded)
             else:
                 self._finish(loaded, (), attachment.sent)
@@ -105,12 +111,27 @@ class BacklogLoader:
             else:
                 logged = await find(overflow.shared, is_shared)
             sent = await find(overflow.offsets, _is_qos_2) if attachment.most_unknown else attachment.sent
+            unsettled: Sequence[int] = ()
+            if one.is_late and not attachment.is_resumed:
+                unsettled = await self._ranges.unsettled(
+                    self._cursor.partition, attachment.client_id, overflow, one.end
+                )
             if not attachment.is_closed:
-                self._finish(one, logged, sent)
+                self._finish(one, logged, sent, unsettled)
 
-    def _finish(self, loaded: _Loaded, logged: Sequence[int], sent: Sequence[int]) -> None:
-        """Load a queue that the store has trimmed, given the trimmed messages to deliver and those that may be sent."""
-        attachment, backlog, end, overflow = loaded
+    def _finish(
+        self, loaded: _Loaded, logged: Sequence[int], sent: Sequence[int], unsettled: Sequence[int] = ()
+    ) -> None:
+        """Load a queue that the store has trimmed.
+
+        Args:
+            loaded: The queue.
+            logged: The trimmed messages to deliver.
+            sent: Those that earlier connections may have sent.
+            unsettled: The newest trimmed messages, which a late load puts back into the queue.
+        """
+        attachment, backlog, end, overflow, _ = loaded
+        backlog.offsets.update(unsettled)
         if not attachment.is_resumed:  # or it has got, or will get, a part of the overflow from the log
             # The client may wait for their PUBREL, and until then ignores a message with the same packet id (I5).
             trimmed = (at for at in sent if at in overflow.offsets and not has_offset(logged, at))
@@ -118,7 +139,8 @@ class BacklogLoader:
             released = list(islice(lost, attachment.most_unknown or None))
             backlog.received.update(released)
             first = min(overflow.last + 1, next(iter(backlog.offsets), end))
-            self._overflows.loaded(attachment.client_id, first, None if logged else overflow, released)
+            dropped = None if logged or unsettled else overflow
+            self._overflows.loaded(attachment.client_id, first, dropped, released)
         attachment.loaded(backlog, end, logged)
         self._loaded(attachment)
 

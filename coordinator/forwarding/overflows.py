@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 
-from contracts.overflow import Overflow
+from contracts.overflow import Overflow, OverflowMark
 from contracts.persisted_log import is_shared
 from contracts.persisted_record import EventKind, encode_event, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
@@ -22,6 +22,9 @@ from telemetry.background import watched
 
 INTERVAL = 3.0
 """Seconds between looks at the store. In this time a client's last acknowledgements reach the log."""
+
+_NO_OVERFLOW = OverflowMark(0, (1 << 31) - 1)
+"""It matches none, so its event only keeps released messages from counting as delivered."""
 
 Append = Callable[[bytes, bytes, Headers], None]
 """Writes a key, value and headers to the partition, at best effort."""
@@ -65,12 +68,13 @@ class Overflows:
         Args:
             client_id: Its client.
             first: The queue has no message below this offset.
-            dropped: The overflow, unless it has shared messages, which the connection gets from the log.
+            dropped: The overflow, unless the connection gets some of its messages from the log.
             released: The trimmed messages for which it sends only PUBREL.
         """
         self._write(client_id, EventKind.TRIMMED, [first])
-        if dropped is not None:
-            self._write(client_id, EventKind.DROPPED, (*dropped.mark, len(released)))
+        if dropped is not None or released:
+            mark = _NO_OVERFLOW if dropped is None else dropped.mark
+            self._write(client_id, EventKind.DROPPED, (*mark, len(released)))
         if released:
             self._write(client_id, EventKind.RECEIVED, released)
 

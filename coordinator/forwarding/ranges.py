@@ -8,8 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 
 from contracts.client_offsets import client_offsets
+from contracts.overflow import Overflow
 from contracts.persisted_log import Position, Repeats, unfinished_in
-from contracts.persisted_record import Event, Message, encode_key
+from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
 from kafkaio import Kafka
@@ -101,6 +102,30 @@ class OffsetRangeReader:
         records = self.follow(partition, key, offsets.start, end)
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._slow_thread, unfinished_in, records, offsets, is_wanted)
+
+    async def unsettled(self, partition: int, key: str, overflow: Overflow, end: int) -> Sequence[int]:
+        """As `unfinished`, for an overflow's newest messages, which no forwarder has given up yet."""
+        loop = asyncio.get_running_loop()
+        return await loop.run_in_executor(self._slow_thread, self._unsettled, partition, key, overflow, end)
+
+    def _unsettled(self, partition: int, key: str, overflow: Overflow, end: int) -> Sequence[int]:
+        floor, span = overflow.first, _FOLLOWED
+
+        def raising_floor(start: int) -> Iterator[Message | Event]:
+            nonlocal floor
+            for record in self.follow(partition, key, start, end):
+                if isinstance(record, Event) and record.kind is EventKind.TRIMMED:
+                    floor = max(floor, record.offsets[0])
+                elif isinstance(record, Event) and record.kind is EventKind.DROPPED:
+                    floor = max(floor, record.offsets[0] + 1)
+                yield record
+
+        while True:  # backwards, because an overflow can span days of the log
+            offsets = range(max(overflow.first, overflow.last - span), overflow.last + 1)
+            found = unfinished_in(raising_floor(offsets.start), offsets, lambda _: True)
+            if offsets.start <= floor:
+                return [offset for offset in found if offset >= floor]
+            span *= 4
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""

@@ -1,4 +1,4 @@
-"""Queues overflow a limit of a few messages. Each message then arrives once, or is counted as dropped (I23)."""
+"""Queues overflow a limit of a few messages. A connected client misses nothing, and other losses are counted (I23)."""
 
 import asyncio
 from collections import Counter
@@ -10,11 +10,13 @@ from contracts.persisted_record import EventKind
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish, PubRel
 from stores import Limits, open_store
-from tests.coordinator.forwarding.harness import Edge
+from tests.coordinator.forwarding.harness import TOPICS, Edge
 from tests.coordinator.shares.test_dispatch import message
 from tests.stores.servers import running
 
 LIMIT = 6
+LIMITS = (16, 1, 16, 16, 6, 16)
+"""For each seed. Only a backlog above the edge's buffer depends on the next forwarder."""
 GROUP = "$share/g/a"
 
 
@@ -25,34 +27,46 @@ def server(request):
 
 
 @pytest.fixture
-async def client(world, server, monkeypatch):
+def limit():
+    return LIMIT
+
+
+@pytest.fixture
+async def client(world, server, limit, monkeypatch):
     monkeypatch.setattr("coordinator.forwarding.overflows.INTERVAL", 0)
     monkeypatch.setattr("coordinator.forwarding.catch_up._SLICE", 7)
     monkeypatch.setattr("coordinator.forwarding.ranges._FOLLOWED", 3)
     world.store.close()
-    world.store = open_store(**server.fresh(), limits=Limits(LIMIT))
+    world.store = open_store(**server.fresh(), limits=Limits(limit))
     world.move_partition()
-    return Client(world)
+    return Client(world, limit)
 
 
 class Client:
-    """It has a window of two, and its edge a buffer of four."""
+    """It has a window of two, and its edge a buffer of ten."""
 
-    def __init__(self, world):
+    def __init__(self, world, limit):
         self.world, self.edge = world, Edge(world, max_queued=4)
         self.is_connected, self.sent, self.has_qos_2 = False, (), False
         self.plain, self.shared, self.acknowledged = [], [], Counter()
+        self.limit, self.queued = limit, []
+        self.owed_from = 0
+        """Its connection must get all of `queued` from here on, whatever the store trims or counts."""
 
     def publish(self, count, qos=1):
         self.has_qos_2 |= qos == 2
-        self.plain += self.world.route(count, qos)
+        payloads = self.world.route(count, qos)
+        self.plain += payloads
+        self.queued += payloads
 
     def dispatch(self, count, qos=1):
         for number in range(len(self.shared), len(self.shared) + count):
             self.shared.append(b"shared %d" % number)
+            self.queued.append(self.shared[-1])
             self.world.append(b"c", self.shared[-1], message(qos, f"1000001:{number}", GROUP))
 
     async def connect(self):
+        self.owed_from = max(len(self.queued) - self.limit, 0)
         self.edge.open(receive_maximum=2, sent_at_qos_2=self.sent if self.has_qos_2 else ())
         self.edge.local.add(self.edge.client, GROUP, Subscription(2))
         self.edge.devices.attach(self.edge.client, self.sent)
@@ -65,10 +79,21 @@ class Client:
 
     async def read(self, rounds):
         for _ in range(rounds):
-            self.acknowledged.update(self.edge.acknowledge(await self.edge.next()))
+            self.take(self.edge.acknowledge(await self.edge.next()))
 
     async def drain(self):
-        self.acknowledged.update(await self.edge.drain())
+        self.take(await self.edge.drain())
+        assert self.missing(len(self.queued)) == []
+
+    def take(self, payloads):
+        for payload in payloads:
+            position = self.queued.index(payload)
+            assert self.missing(position) == []
+            assert self.acknowledged.keys().isdisjoint(self.queued[position:]), "repeated or out of order"
+            self.acknowledged[payload] += 1
+
+    def missing(self, end):
+        return [one for one in self.queued[self.owed_from : end] if one not in self.acknowledged]
 
     async def look(self):
         await self.world.run()  # in `INTERVAL`, a forwarder has time for this
@@ -169,35 +194,71 @@ async def test_a_new_session_gets_nothing_of_the_previous_ones_overflow(client):
     client.dispatch(20)
     client.world.sink()
     client.world.event(EventKind.CLEARED)
+    client.queued.clear()
     await client.connect()
     client.dispatch(1)
     await client.drain()
     assert list(client.acknowledged) == client.shared[-1:]
 
 
-@pytest.mark.parametrize("seed", range(9))
-async def test_each_message_arrives_once_or_is_counted(client, seed):
-    chance, qos = Random(seed), 1 + seed % 2
-    sources = [[client.publish], [client.dispatch], [client.publish, client.dispatch]][seed % 3]
-    for _ in range(50):
-        step = chance.choices(["publish", "sink", "look", "read", "toggle", "move"], [4, 4, 3, 4, 2, 1])[0]
-        if step == "publish":
-            chance.choice(sources)(chance.randrange(8), qos)
-        elif step == "sink":
-            client.world.sink()
-        elif step == "look":
-            await client.look()
-        elif step == "toggle":
-            await (client.leave() if client.is_connected else client.connect())
-        elif step == "move":
-            client.world.move_partition()
-            await client.world.run()
-        elif client.is_connected:
-            await client.read(chance.randrange(5))
-    if not client.is_connected:
-        await client.connect()
+@pytest.mark.parametrize("cause", ["no forwarder", "a slow load"])
+async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause):
+    world = client.world
+    client.publish(2 * LIMIT)
+    assert await client.dropped() == LIMIT
+    if cause == "no forwarder":
+        world.close()
+    else:
+        world.held.add(TOPICS.persisted)
+        world.route(1, client_id="other")  # the load waits for the cursor
+    await client.connect()
+    client.publish(3 * LIMIT)
+    world.sink()
+    world.held.clear()
+    if cause == "no forwarder":
+        world.add_forwarder()
     await client.drain()
     await client.leave()
+    assert (list(client.acknowledged), await client.dropped()) == (client.plain[LIMIT:], LIMIT)
+
+
+@pytest.mark.parametrize("keeps_offsets", [True, False], ids=["offsets", "reload"])
+@pytest.mark.parametrize(("seed", "limit"), list(enumerate(LIMITS)))
+async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed, keeps_offsets, monkeypatch):
+    """After a move, a backlog is reloaded if its edge has no offsets: it is very long, or the edge is older."""
+    if not keeps_offsets:
+        monkeypatch.setattr("coordinator.forwarding.backlog._MOST_ENCODED", -1)
+    chance, qos = Random(seed), 1 + seed % 2
+    sources = [[client.publish], [client.dispatch], [client.publish, client.dispatch]][seed % 3]
+    world = client.world
+
+    async def do(*steps):
+        for step in steps:
+            if step == "publish":
+                chance.choice(sources)(chance.choice((2, client.limit - 1, client.limit + 3)), qos)
+            elif step == "sink":
+                world.sink()
+            elif step == "look":
+                await client.look()
+            elif step == "read":
+                await client.read(chance.randrange(4))
+            else:
+                world.move_partition() if step == "move" else client.edge.change_coordinator()
+                await world.run()
+
+    for visits_left in reversed(range(3)):
+        await do("publish", *chance.choices(["publish", "sink", "look", "move"], [1, 2, 3, 1], k=4))
+        if has_no_forwarder := chance.random() < 0.3:
+            world.close()
+        await client.connect()
+        if has_no_forwarder:
+            await do("publish", "sink", "move")
+        steps = ["publish", "sink", "move"]
+        for step in (*steps, "look", "read", "change coordinator"):
+            steps.insert(chance.randrange(len(steps) + 1), step)
+        await do(*steps)
+        await (client.read(chance.randrange(8)) if visits_left and chance.random() < 0.7 else client.drain())
+        await client.leave()
     assert set(client.acknowledged.values()) == {1}
     assert [one for one in client.acknowledged if one in client.shared] == client.shared
     assert await client.dropped() == len(set(client.plain) - client.acknowledged.keys())

@@ -36,6 +36,7 @@ class Buffer:
         `evicted` must attach it again. `sent` is as in `Attach`, or None if it is unknown.
         """
         self._sent = sent
+        self._has_asked = False
         self.client_id, self.attachment = client_id, attachment
         self._max_bytes = self._full_window = max(min(max_bytes, WINDOW_BYTES), 1)
         self.ahead = ReadAhead(budget, self._full_window, self._rewind)
@@ -73,9 +74,17 @@ class Buffer:
             resume = Resume(self._next_offset, backlog.end, backlog.deduplication, offsets)
         self._is_current = False
         self._freed_messages = self._freed_bytes = 0
+        is_repeated, self._has_asked = self._has_asked, True
         return (
             Attach(
-                self.client_id, self.attachment, resume, *self._limits, sent, most_unknown, counts_memory=True
+                self.client_id,
+                self.attachment,
+                resume,
+                *self._limits,
+                sent,
+                most_unknown,
+                counts_memory=True,
+                is_repeated=is_repeated,
             ),
             Credit(self.client_id, self._max_messages - len(self.sizes), self._max_bytes - self._bytes),
         )
