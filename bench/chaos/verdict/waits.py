@@ -60,6 +60,9 @@ def _check_requests(
     clock = Clock([*evidence.health.of_all(()).stops, starting, *stops, *outside(waiting)])
     since = NEVER
     for one in requests:
+        if one.answered_at < starting.end:
+            since = NEVER
+            continue
         since = min(since, one.sent_at)
         if one.answered_at < NEVER or one is requests[-1]:
             yield _in_time(

@@ -25,9 +25,13 @@ def chaos(tmp_path, monkeypatch, pytestconfig):
     return run
 
 
-def test_every_guarantee_holds_with_small_limits_when_a_dispatcher_and_the_store_fail(chaos):
+@pytest.mark.parametrize(
+    "limits",
+    [pytest.param("", id="defaults"), pytest.param("--small-limits", id="small", marks=pytest.mark.long)],
+)
+def test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail(chaos, limits):
     report = chaos(
-        "--gateways 2 --edges 1 --routers 1 --rate 1 --small-limits",
+        f"--gateways 2 --edges 1 --routers 1 --rate 1 {limits}",
         "gateway:handover",
         "valkey:deny",
         "valkey:rollback",
@@ -39,9 +43,11 @@ def test_every_guarantee_holds_with_small_limits_when_a_dispatcher_and_the_store
     kinds = {"persistent", "clean", "shared", "changing filters", "delayed"}
     assert kinds <= report["guarantees"]["No loss"]["checked"].keys()
     assert {"order", "connections", "last messages"} <= report["guarantees"]["Presence"]["checked"].keys()
-    assert "above the queue's limit" in report["guarantees"]["No loss"]["coverage"]
+    assert {"CONNACKs", "takeovers"} <= report["guarantees"]["Sessions"]["checked"].keys()
+    assert ("above the queue's limit" in report["guarantees"]["No loss"]["coverage"]) == bool(limits)
     assert "CONNECT without a CONNACK" in report["guarantees"]["Presence"]["coverage"]
-    assert report["guarantees"]["Counted drops"]["checked"]["store"] > 1
+    if limits:
+        assert report["guarantees"]["Counted drops"]["checked"]["store"] > 1
 
 
 @pytest.mark.long

@@ -115,7 +115,7 @@ def test_a_guarantee_without_a_case_fails_the_run():
     run.client().receive(0, 1, 2, 3, 4)
     verdict = judge(run.history)
     assert verdict.violations == [f"{one}: nothing was checked" for one in (RETAINED, WILLS, SESSIONS)]
-    assert [row.checked.total() for row in verdict.rows.values()] == [5, 6, 4, 5, 5, 0, 0, 0]
+    assert [row.checked.total() for row in verdict.rows.values()] == [10, 6, 4, 5, 5, 0, 0, 0]
 
 
 def test_a_saved_history_is_read_back_whole(tmp_path):
@@ -262,7 +262,7 @@ class TestChangingFilters:
         run.client(qos=0).receive(0).change("#", 2, 201).receive(1, qos=qos).receive(2, 3, 4, qos=2)
         assert run.found() == found
 
-    @pytest.mark.parametrize(("takes", "found"), [(1, [(SUBSCRIPTIONS, 4)]), (NEVER, [])])
+    @pytest.mark.parametrize(("takes", "found"), [(1, [(SUBSCRIPTIONS, 4)]), (100, [])])
     @pytest.mark.parametrize("change", [("#", 2), ("t", None)])
     def test_a_change_is_certain_once_it_is_acknowledged(self, change, takes, found):
         run = Run(2)
