@@ -103,6 +103,8 @@ class Transitions:
                         len(others) > _COMPARED or any(overlaps(filter, other) for other in others)
                     ):
                         levels.add(qos)
+            if old and not new and old.qos == 2 and connection.core.in_flight:
+                levels.add(0)  # so it is stored: after this node's loss, it shows that PUBRELs may be due
             # Without its subscription, a message in flight would be resent as it was published [MQTT-4.4.0-1].
             if len(levels) > 1 or (old and (new or (old.qos == 1 and connection.core.in_flight))):
                 yield from levels

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any, cast
 
 import pytest
@@ -192,3 +193,18 @@ async def test_a_connections_end_waits_for_a_pending_unsubscribe() -> None:
     assert done == []
     harness.log.let_go(1)
     assert done == ["left"]
+
+
+@pytest.mark.parametrize("in_flight", [0, 1])
+async def test_the_session_remembers_an_ended_qos_2_subscription_with_open_exchanges(in_flight):
+    """After an overflow, only a client that is known to have used QoS 2 gets PUBRELs."""
+    harness, client = Harness(), FakeClient("a")
+    harness.subscribe(client, "a")
+    harness.local.add(client, "a", replace(harness.local.holders("a")[client], qos=2))
+    client.is_persistent, client.core.in_flight = True, in_flight
+    harness.unsubscribe(client, "a")
+    await idle()
+    stored = [event.history for event in harness.told if getattr(event, "history", None)]
+    assert {one.qos for history in stored for one in history.changes[0].before} == (
+        {2} if in_flight else set()
+    )
