@@ -10,7 +10,7 @@ from itertools import islice, product
 from pathlib import Path
 
 from contracts.publish_record import MessageProperties, property_headers
-from edge.client import Client
+from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
@@ -66,7 +66,12 @@ def restarted(stack):
 async def connect(address, name, on_message=lambda _: None, expiry=0, will=None):
     properties = Properties(session_expiry_interval=expiry, topic_alias_maximum=5)
     packet = Connect(name, ProtocolVersion.V5, not expiry, 600, will=will, properties=properties)
-    return await Client.connect(address.host, address.port, packet, on_message)
+    while True:
+        with suppress(
+            ConnectionLostError
+        ):  # the admission turns it away while hundreds of topics are created
+            return await Client.connect(address.host, address.port, packet, on_message)
+        await asyncio.sleep(1)
 
 
 async def for_each(items, action):

@@ -37,6 +37,7 @@ CASES = [
         for pair in [("payload", "devices"), ("properties", "queue")]
     ),
 ]
+CASES.sort(key=lambda case: "filters" in case)  # their shapes outlast them in the router, and slow it down
 
 
 def load_of(source, *pair):

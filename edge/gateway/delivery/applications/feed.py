@@ -310,6 +310,7 @@ class ApplicationFeed:
         """Stop. Returns the unacknowledged offsets that this or an earlier connection has sent."""
         self._is_over = True
         self._ahead.close()
+        self._requeuing = None  # it refers to this feed
         if self._timer:
             self._timer.cancel()
         # Records that may have been sent earlier, but have not been read again yet.
