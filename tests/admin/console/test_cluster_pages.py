@@ -172,6 +172,7 @@ def test_failing_components(visit):
     expect(page.get_by_text("0.0.0.0:1883 without authentication")).to_be_visible()
     expect(page.get_by_text("Failing", exact=True)).to_be_visible()
     expect(page.locator("dl.facts div").filter(has_text="queue full").first).to_contain_text("3,990")
+    expect(page.locator("dl.facts dd").filter(has_text="<b>billing</b>")).to_contain_text("3,990 dropped")
     visitor.go("/node?name=gw2")
     expect(page.get_by_text("4,200").first).to_be_visible()
     visitor.go("/nodes")
