@@ -228,8 +228,9 @@ class Sender:
             self._uncertain_sent += 1
             dup = True
         self._may_be_open = dup and qos == 2
+        had_filter = topic is None and history is not None and history.highest_qos(message.filter) > 0
         is_behind = bool(matching) and self._newest.is_behind(
-            message, matching, retain=record.retain, publisher=record.client_id
+            message, matching, retain=record.retain, publisher=record.client_id, had_filter=had_filter
         )
         if is_behind and not was_sent:  # a lost node has left it out too
             return None

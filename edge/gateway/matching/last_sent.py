@@ -90,6 +90,7 @@ class LastSent:
         *,
         retain: bool = False,
         publisher: str = "",
+        had_filter: bool = False,
     ) -> bool:
         """Whether a message is outdated. If it is not, it is recorded as sent.
 
@@ -98,9 +99,10 @@ class LastSent:
             filters: The client's matching subscriptions. The message must be outdated for all of them.
             retain: Whether it was published with RETAIN.
             publisher: Its client id.
+            had_filter: Whether messages of an ended subscription to its filter can still follow.
         """
         if is_copy(message.source_partition):
-            return self._is_copy_behind(message, filters[message.filter], publisher)
+            return self._is_copy_behind(message, filters[message.filter], publisher, had_filter)
         if not retain and message.topic not in self._sent:
             return False
         sent, offset = self._entry(message.topic, message.source_partition), message.source_offset
@@ -113,10 +115,13 @@ class LastSent:
             sent.subscribes = self._subscribes
         return False
 
-    def _is_copy_behind(self, message: Message, subscription: Subscription, publisher: str) -> bool:
+    def _is_copy_behind(
+        self, message: Message, subscription: Subscription, publisher: str, had_filter: bool
+    ) -> bool:
         copy = decode_copy(message.source_partition, message.source_offset, message.headers)
         may_race = copy.is_new and not subscription.is_newer_than(copy.partition, copy.offset)
-        if not may_race and message.topic not in self._sent:
+        needs_floor = may_race or (copy.is_new and had_filter)
+        if not needs_floor and message.topic not in self._sent:
             return False  # a large read must not evict the topics that do race
         sent = self._entry(message.topic, copy.partition)
         if max(sent.retained, sent.floors.get(message.filter, -1)) > copy.offset:
@@ -125,7 +130,7 @@ class LastSent:
                 if sent.subscribes < number:
                     on_outdated(message.topic)
             return True
-        if may_race:
+        if needs_floor:
             sent.floors[message.filter], sent.at_ms, sent.publisher = copy.offset, epoch_ms(), publisher
         # What the client received before it made this subscription does not replace the copy [MQTT-3.3.1-9].
         return may_race and sent.retained == copy.offset

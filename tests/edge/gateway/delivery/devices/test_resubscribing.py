@@ -92,3 +92,11 @@ async def test_a_superseded_retained_message_is_not_sent_after_the_loss_of_a_nod
             persisted_record.decode(offset, b"c", b"x", headers), 1_000, dup=True, is_uncertain=True
         )
     assert [packet.retain for packet in setting.client.packets()] == [False]
+
+
+async def test_no_older_value_of_an_ended_subscription_follows_the_new_ones_copy(session):
+    session.subscribe(1, floors=(5,))
+    change = StoredChange((2,), (5,), (Subscription(1).stored("a"),))
+    session.setting.client.history = SubscriptionHistory(StoredHistory(changes=(change,)))
+    assert session.receives(copy(5, is_new=True)) == [(1, True)]
+    assert [session.receives(live(offset, retain=True)) for offset in (4, 5, 6)] == [[], [], [(1, False)]]
