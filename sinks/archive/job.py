@@ -42,6 +42,14 @@ SPARK_SETTINGS: SparkSettings = {
     "spark.sql.maxConcurrentOutputFileWriters": "24",
     # Each writer buffers a row group; several of the default 128 MiB would exhaust the heap.
     "spark.hadoop.parquet.block.size": str(32 << 20),
+    # By default Parquet checks that size only every 100 to 10,000 rows, however large they are.
+    "spark.hadoop.parquet.page.size.row.check.min": "1",
+    "spark.hadoop.parquet.page.size.row.check.max": "4",
+    # A writer keeps the lowest and the highest value of every row group until it closes the file.
+    "spark.hadoop.parquet.column.statistics.enabled#value": "false",
+    "spark.hadoop.parquet.column.statistics.enabled#headers.list.element.value": "false",
+    # Compaction would otherwise decompress 4,096 rows at a time.
+    "spark.sql.parquet.enableVectorizedReader": "false",
 }
 
 

@@ -77,4 +77,8 @@ class MessageFormat(RowFormat):
 
     @override
     def size(self, row: ArrivedMessage) -> int:
-        return len(row.payload) + sum(len(name) + len(value or b"") for name, value in row.headers)
+        return (
+            len(row.topic)
+            + len(row.payload)
+            + sum(len(name) + len(value or b"") for name, value in row.headers)
+        )

@@ -170,4 +170,6 @@ def _is_full(fold: PartitionFold) -> bool:
 
 
 def _size(message: Message) -> int:
-    return len(message.value) + sum(len(name) + len(value or b"") for name, value in message.headers)
+    """Its headers include the topic and the filter."""
+    headers = sum(len(name) + len(value or b"") for name, value in message.headers)
+    return len(message.client_id) + len(message.value) + headers
