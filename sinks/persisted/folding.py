@@ -76,7 +76,8 @@ def _fold(partition: int, batches: Iterator[pa.RecordBatch], task: FoldTask) -> 
         trouble, reason = WriteFailure.STORE_UNAVAILABLE, str(error)
     except StalePositionError as error:
         trouble, reason = WriteFailure.STALE, str(error)
-    return Outcome(partition, folding.next_offset if folding else known, counters, trouble, reason)
+    drops = tuple(folding.drops.take()) if folding else ()
+    return Outcome(partition, folding.next_offset if folding else known, counters, trouble, reason, drops)
 
 
 @functools.lru_cache(maxsize=1)
@@ -93,6 +94,7 @@ class _Folding:
     ) -> None:
         """Load the stored position."""
         self._store = store
+        self.drops = store.drops
         self._partition = partition
         self._counters = counters
         self._finished = finished
@@ -140,7 +142,9 @@ class _Folding:
         counters.expired += self._store.expired - expired
         counters.discarded += self._store.discarded - discarded
         counters.repeats += fold.repeated
-        for changes in batch.clients.values():
+        for client_id, changes in batch.clients.items():
+            if changes.discarded:
+                self.drops.add(client_id, "session_ended", len(changes.discarded))
             counters.stored += len(changes.added)
             counters.discarded += len(changes.discarded)
             counters.deleted += len(changes.deleted) + len(changes.received)

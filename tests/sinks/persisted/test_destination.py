@@ -64,6 +64,12 @@ def test_each_drop_is_counted_with_its_reason(sink):
         if family.name.endswith(("dropped", "expired", "discarded"))
         for sample in family.samples
     } == {"dropped": 1, "discarded": 1, "ttl": 2, "message_expiry": 3}
+    assert {(one.name, one.reason): one.count for one in sink.writer.progress.ranking.top()} == {
+        ("c", "queue_limit"): 1,
+        ("c", "ttl"): 2,
+        ("c", "message_expiry"): 3,
+        ("d", "session_ended"): 1,
+    }
     assert sink.writer.progress.dropped == {
         "queue_limit": 1,
         "session_ended": 1,
