@@ -26,6 +26,8 @@ _SUCCESSORS = 5  # that are tried in turn, because the first may be bad too
 _LONGEST_TRIAL_PAUSE = 300.0  # seconds
 _MEMORY_SECONDS = 60.0  # an answer that has caused a diversion this recently gets no patience
 _REFUSED_TOPIC = 2  # diversions in a row, after which a topic's messages get one attempt each
+_PROOFS, _PROOF_SECONDS = 3, 600.0
+"""A topic that keeps failing while so many other messages pass needs no allowance, until this long after the last."""
 _UNSENT_TOPIC, _UNSENT_SECONDS = (
     10,
     5.0,
@@ -36,6 +38,7 @@ _UNSENT_TOPIC, _UNSENT_SECONDS = (
 class _Suspect:
     since: float
     refusal: Refusal
+    passed_before: int
     failures: int = 0
     """While the target was working."""
     disconnects: int = 0
@@ -49,6 +52,7 @@ class _Diversions:
     refusal: Refusal
     count: int
     at: float
+    passed_before: int = 0
 
 
 class RefusalPolicy:
@@ -76,6 +80,8 @@ class RefusalPolicy:
         self._earlier_suspects: dict[str, _Suspect] = {}
         self._diverted: dict[str, _Diversions] = {}
         self._allowance = Allowance()
+        self._passed, self._passed_at = 0, -math.inf
+        """The accepted messages that were no suspects."""
         self._is_failing = False
         self._needed = _FAILURES
         self._suspected_attempt = self._trials = 0
@@ -94,6 +100,8 @@ class RefusalPolicy:
     def accepted(self, topic: str, attempt: int, now: float) -> None:
         """The target has accepted a topic's oldest message."""
         self._works(attempt, now, may_grow=True)
+        if topic not in self._suspects:
+            self._passed, self._passed_at = self._passed + 1, now
         if self._diverted:
             self._diverted.pop(topic, None)
         if self._is_failing:
@@ -129,11 +137,15 @@ class RefusalPolicy:
         is_invalid = refusal.scope is Scope.CONTENT and is_believed
         if refusal.scope is Scope.MESSAGE or (is_invalid and not refusal.ends_connection):
             if is_invalid:
-                self._use_allowance(now)
+                self._use_allowance(now, self._passed)
             self._suspects.pop(topic, None)
             self._report_recovery()
             return True
         count = self._diversions(topic, refusal, now)
+        known = (
+            self._diverted[topic] if count else self._suspects.get(topic) or self._earlier_suspects.get(topic)
+        )
+        passed_before = known.passed_before if known else self._passed
         is_refused_topic = count >= _REFUSED_TOPIC and self._is_to_blame(topic, refusal)
         if not is_invalid and not is_refused_topic:
             suspect = self._suspect(topic, attempt, refusal, now)
@@ -149,10 +161,10 @@ class RefusalPolicy:
                 self._report(refusal.text, topic)
                 return False
             count += suspect.has_failed_successor
-        self._use_allowance(now)
+        self._use_allowance(now, passed_before)
         self._suspects.pop(topic, None)
         self._diverted.pop(topic, None)  # reinserted, so the oldest comes first
-        self._last_diversion = self._diverted[topic] = _Diversions(refusal, count + 1, now)
+        self._last_diversion = self._diverted[topic] = _Diversions(refusal, count + 1, now, passed_before)
         while now - self._diverted[oldest := next(iter(self._diverted))].at > _MEMORY_SECONDS:
             del self._diverted[oldest]
         self._report_recovery()
@@ -171,7 +183,7 @@ class RefusalPolicy:
         if diverted is None or not diverted.refusal.ends_connection or not self.is_working:
             return False
         if refuses := diverted.count >= _UNSENT_TOPIC and now - diverted.at < _UNSENT_SECONDS:
-            self._use_allowance(now)
+            self._use_allowance(now, diverted.passed_before)
         return refuses
 
     def pause(self, now: float) -> float:
@@ -222,8 +234,9 @@ class RefusalPolicy:
             self.is_working, self._trials = True, 0
             self._allowance.renew(now, may_grow=may_grow)
 
-    def _use_allowance(self, now: float) -> None:
-        if not self._is_sluicemq:
+    def _use_allowance(self, now: float, passed_before: int) -> None:
+        is_proven = self._passed - passed_before >= _PROOFS and now - self._passed_at < _PROOF_SECONDS
+        if not is_proven and not self._is_sluicemq:
             self._allowance.use(now)
             self.is_working &= not self._allowance.is_spent
 
@@ -232,7 +245,7 @@ class RefusalPolicy:
             self._earlier_suspects.clear()
         suspect = self._suspects.get(topic) or self._earlier_suspects.pop(topic, None)
         if suspect is None:
-            suspect = _Suspect(now, refusal)
+            suspect = _Suspect(now, refusal, self._passed)
             self.is_working = self._is_sluicemq
             self._suspected_attempt, self._suspected_at = max(self._suspected_attempt, attempt), now
         self._suspects[topic], suspect.refusal = suspect, refusal

@@ -201,6 +201,19 @@ def test_a_long_outage_diverts_nothing_and_is_retried_gently(monkeypatch, kind, 
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.parametrize(("kind", "answer"), CASES)
+def test_the_backlog_of_a_refused_topic_is_diverted_once_others_have_passed(monkeypatch, kind, answer):
+    async def scenario(world):
+        out, world.answer = Traffic(world, world.local, world.remote, "out"), refusing(answer)
+        out.send("a", 5 * WINDOW, is_bad=True)
+        out.send("b", 5)
+        await world.start(kind)
+        await world.within(120, lambda: not world.local.queue)
+        assert [one["payload"].encode() for one in world.dead_letters] == list(out.sent)[:-5]
+
+    simulate(monkeypatch, 0, scenario)
+
+
 OF_CONTENT = [("webhook", 400), ("5", Answer(PUBACK, 0x99)), ("5", Answer(DISCONNECT, 0x99))]
 
 
