@@ -181,7 +181,10 @@ async def test_retain_handling(
 
 
 @pytest.mark.mqtt(v3="3.8.4-3")
-@pytest.mark.parametrize(("kind", "count"), [("clean", 30), ("device", 30), ("app", 3)])
+@pytest.mark.parametrize(
+    ("kind", "count"),
+    [("clean", 30), ("device", 5), ("app", 3), pytest.param("device", 30, marks=pytest.mark.long)],
+)
 async def test_subscribing_again_in_traffic_loses_nothing(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, kind: str, count: int
 ) -> None:
