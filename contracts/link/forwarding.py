@@ -62,6 +62,8 @@ class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """Whether a message costs its `Message.memory_bytes` of credit. An edge before 0.5.0 counts only payloads."""
     is_repeated: bool = False
     """Whether the connection has asked before, so that its client may have been connected for some time."""
+    asked_at_ms: int = 0
+    """The same holds if the request is old, as after a forwarder's freeze."""
 
 
 class Credit(msgspec.Struct, frozen=True, array_like=True, tag=True):

@@ -11,11 +11,13 @@ from contracts.client_offsets import advance_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
 from contracts.persisted_record import MESSAGE_BYTES, Event, EventKind, Message
 from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget
+from contracts.wall_clock import epoch_ms
 from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
 from coordinator.forwarding.recent_records import memory_of
 
 _ENCODING_BYTES = 120  # per message: field names and numbers
 _OFFSET_BYTES = 10
+_LATE_MS = 1_000  # half of the time for which a CONNACK waits for the forwarder
 _MAX_MESSAGES, _MAX_BYTES = 1_000_000, 1 << 30  # whatever an edge asks for
 
 
@@ -38,7 +40,8 @@ class Attachment:
         self.next_offset = resume.next_offset if resume else 0
         """Where it has to catch up from. Earlier messages are ignored."""
         self.backlog_end = resume.backlog_end if resume else 0
-        self.connected_from = 0 if attach.is_repeated else None
+        is_late = attach.is_repeated or epoch_ms() - attach.asked_at_ms > _LATE_MS
+        self.connected_from = 0 if is_late else None
         """Records from this offset on may have been written while its client was connected."""
         self.sent = attach.sent
         self.most_unknown = min(attach.most_unknown, _MAX_MESSAGES)

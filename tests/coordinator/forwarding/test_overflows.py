@@ -201,13 +201,16 @@ async def test_a_new_session_gets_nothing_of_the_previous_ones_overflow(client):
     assert list(client.acknowledged) == client.shared[-1:]
 
 
-@pytest.mark.parametrize("cause", ["no forwarder", "a slow load"])
-async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause):
+@pytest.mark.parametrize("cause", ["no forwarder", "a slow load", "a late request"])
+async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause, monkeypatch):
     world = client.world
     client.publish(2 * LIMIT)
     assert await client.dropped() == LIMIT
     if cause == "no forwarder":
         world.close()
+    elif cause == "a late request":
+        world.held.add(TOPICS.attachments)
+        monkeypatch.setattr("coordinator.forwarding.attachment._LATE_MS", -1)
     else:
         world.held.add(TOPICS.persisted)
         world.route(1, client_id="other")  # the load waits for the cursor

@@ -11,6 +11,7 @@ from contracts.client_offsets import advance_offsets, rewind_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery, Resume
 from contracts.persisted_record import Message
 from contracts.read_ahead import ReadAheadBudget
+from contracts.wall_clock import epoch_ms
 from edge.gateway.delivery.read_ahead import ReadAhead
 
 WINDOW_MESSAGES, WINDOW_BYTES = 2_000, 4 << 20
@@ -85,6 +86,7 @@ class Buffer:
                 most_unknown,
                 counts_memory=True,
                 is_repeated=is_repeated,
+                asked_at_ms=epoch_ms(),
             ),
             Credit(self.client_id, self._max_messages - len(self.sizes), self._max_bytes - self._bytes),
         )
