@@ -171,7 +171,7 @@ def test_a_commit_without_chosen_members_skips_revalidation(
 
 def test_an_unavailable_downlink_stays_out_of_the_transaction(commit, recorder, partition, view):
     view.groups.put(SubscriptionRecord("a", "t", "offline", 1, "g"))
-    assert commit(partition.dispatch.plan(view.groups.members)) == 1
+    assert commit(partition.dispatch.plan(view.groups.members)) == ["$share/g/t"]
     assert recorder.records == [("p.msg.shared.state", b"3")]
     assert recorder.said[-1] == "commit"
 
