@@ -170,6 +170,30 @@ def decode(
     Raises:
         RecordError: The key is not a topic in UTF-8, or a header is invalid.
     """
+    match headers:  # most routed records, in half the time
+        case [
+            ("client-id", client_id),
+            ("node", node),
+            ("protocol", level),
+            ("qos", wanted),
+            ("retain", retain),
+            ("topic", _),
+            ("id", _),
+            ("filter", _),
+        ] if key and client_id and node:
+            qos, protocol = _levels(wanted, level)
+            try:
+                return PublishRecord(
+                    key.decode(),
+                    value or b"",
+                    client_id.decode(),
+                    node.decode(),
+                    qos,
+                    retain == b"1",
+                    protocol,
+                )
+            except UnicodeDecodeError:
+                pass  # the general path names the header
     fields = dict(reversed(headers or ()))  # the first occurrence wins
     qos, protocol = _levels(fields.get(h.QOS), fields.get(h.PROTOCOL, b"5"))
     record = PublishRecord(
