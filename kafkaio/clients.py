@@ -67,7 +67,7 @@ _CONSUMER = {
     # in headers. So the count is low too, and a reader under back-pressure holds little more than one fetch (I24).
     "queued.max.messages.kbytes": 8_192,
     "queued.min.messages": 8,
-    "fetch.queue.backoff.ms": 2,  # between looks at a full queue; the default is a second
+    "fetch.queue.backoff.ms": 5,  # after a fetch that fills the queue, so load makes larger ones; the default is 1 s
 }
 
 

@@ -33,6 +33,7 @@ RANGE_SETTINGS = READER_SETTINGS | {
     "fetch.wait.max.ms": 10,  # an empty fetch reports the end of a partition, and delays the next range
     # A prefetched record takes several hundred bytes however small it is. Larger records are still fetched.
     "fetch.message.max.bytes": 512 << 10,
+    "fetch.queue.backoff.ms": 1,
 }
 _PREPARED = 4  # idle consumers that a takeover begins with; more are made on demand
 _LINGER = 15.0  # seconds that a consumer waits for its next range; longer than any pause before a retry

@@ -36,7 +36,7 @@ def is_acknowledged(headers: Column) -> Column:
     # 1-based; 0 if absent.
     position = F.array_position(headers["key"], h.QOS).cast("int")
     qos = F.get(headers["value"], position - 1).cast("string")
-    return F.coalesce(qos.rlike("^0{0,19}[12]\\z"), F.lit(False))
+    return F.coalesce(qos.isin("1", "2") | qos.rlike("^0{1,19}[12]\\z"), F.lit(False))
 
 
 def routed_headers(topic: Column, partition: Column, offset: Column, filter: Column) -> Column:
