@@ -9,6 +9,8 @@ from edge.mqtt.message import OutgoingMessage, Parts
 
 _ALIAS_BYTES = 3
 """The size of the property. An alias saves nothing for a topic of up to this length."""
+_LONGEST_TOPIC = 1_024
+"""A connection keeps its aliases' topics, so longer ones get none (I24)."""
 
 
 class SentAliases:
@@ -60,7 +62,7 @@ class SentAliases:
         alias = aliases.get(topic)
         if alias is not None:
             return message.encode(flags, subscription_ids, remaining, alias, with_topic=False)
-        if len(aliases) >= self._maximum or len(topic.encode()) <= _ALIAS_BYTES:
+        if len(aliases) >= self._maximum or not _ALIAS_BYTES < len(topic.encode()) <= _LONGEST_TOPIC:
             return None
         alias = len(aliases) + 1
         head, tail = message.encode(flags, subscription_ids, remaining, alias, with_topic=True)

@@ -17,7 +17,7 @@ from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
 from edge.mqtt.packets import Will
 from tests.live.peers import eventually
-from tests.upgrade.release import LATEST, SECOND, Release
+from tests.upgrade.release import FOURTH, LATEST, SECOND, Release
 from tests.upgrade.sessions import (
     QUEUED,
     SETTINGS,
@@ -116,7 +116,9 @@ class Traffic:
         return [payload for at, payload in self.received[client_id] if at == topic]
 
 
-@pytest.mark.parametrize("commit", [LATEST, pytest.param(SECOND, marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FOURTH, SECOND))]
+)
 async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
     release = Release(commit, tmp_path / "release", SETTINGS)
     edge = MqttAddress("edge1", LOOPBACK, *free_ports(1))

@@ -10,11 +10,12 @@ from hypothesis import strategies as st
 
 from edge.mqtt.events import DeliveryOutcome, PublishReceived
 from edge.mqtt.limits import ServerLimits
-from edge.mqtt.message import OutgoingMessage
+from edge.mqtt.message import V5_FLAG, OutgoingMessage
 from edge.mqtt.packets import Connect, PubAck, Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
+from edge.mqtt.topic_aliases import SentAliases
 from tests.edge.mqtt.connection_pair import ConnectionPair, connected_server, packet_bytes, sent
 from tests.edge.mqtt.strategies import BOUNDED, topics
 from tests.edge.mqtt.test_reading import read_all
@@ -189,3 +190,9 @@ def test_large_payloads_are_still_shared() -> None:
     server.deliver(message, 1)
     [first, second] = sent_publishes(server)
     assert first.payload == second.payload == payload
+
+
+def test_a_connection_keeps_no_long_topic():
+    aliases = SentAliases(10)
+    assert aliases.parts(OutgoingMessage("t" * 60_000), V5_FLAG, (), None, 1 << 20) is None
+    assert aliases.parts(OutgoingMessage("t" * 1_000), V5_FLAG, (), None, 1 << 20) is not None

@@ -54,7 +54,8 @@ async def test_clients_outlast_the_link(cluster, start, tmp_path, monkeypatch, c
         sensor = await Peer.connect(far)
         mourned = await Peer.connect(far, will=Will("wills", b"at expiry", retain=True))
         await mourned.subscribe("commands")
-        assert await sensor.publish("commands", "retained", retain=True) == 0
+        # Not `commands`: the copy for a repeated SUBSCRIBE waits for a router, and none runs here.
+        assert await sensor.publish("settings", "retained", retain=True) == 0
         with relay.stalled():
             in_flight = await within(Peer.connect(far, will=Will("wills", b"never")))
             returner = await within(Peer.connect(far, V3_1_1, "paho", clean_start=False))
@@ -73,7 +74,7 @@ async def test_clients_outlast_the_link(cluster, start, tmp_path, monkeypatch, c
         assert await within(mover.ended) == ReasonCode.SESSION_TAKEN_OVER
         assert await within(exactly_once) == 0
         for peer in (sensor, in_flight, returner, application):
-            await peer.subscribe("commands")
+            await peer.subscribe("settings")
             assert await peer.payloads() == ["retained"]
         await within(moved.ping())
         assert await published(cluster, "t") == [
