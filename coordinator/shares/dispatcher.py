@@ -225,8 +225,10 @@ class Dispatcher(GroupRole[DispatchedPartition]):
                 self._give(partition, name, backlogs, batch)
 
     def _give(self, partition: DispatchedPartition, name: str, backlogs: Backlogs, batch: _Batch) -> None:
+        began_at = time.monotonic()
         dispatch, queue = partition.dispatch, backlogs.read(name)
-        until = time.monotonic() + _GIVING
+        # Each batch lists the queue again, which must not take most of the time.
+        until = began_at + _GIVING + 3 * (time.monotonic() - began_at)
         for portion, is_last in portions_of(chain(queue.messages, backlogs.messages(name, queue.unread))):
             while True:
                 to = receiver(self._view.groups.members(name), self._reachable([name]))

@@ -19,7 +19,7 @@ from sluicemq.formats.system_topics import SYSTEM_PREFIX
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
-SMALL_HEADER_BYTES = 4_096  # only these are cached, or the cache could take gigabytes
+SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
 _ROW_BYTES = len(route_rows("", "", [""]))
 
 Target = tuple[str, str]
@@ -131,7 +131,7 @@ class PendingRoutes:
         if parts is None:
             raise RoutesTooLargeError(room)
         header = join_route_rows(parts) if parts else None
-        if header is None or len(header[1]) <= SMALL_HEADER_BYTES:
+        if len(topic) + (len(header[1]) if header else 0) <= SMALL_HEADER_BYTES:
             if len(self._headers) >= _CACHED_TOPICS:
                 self._headers.clear()
             self._headers[asked] = header

@@ -6,6 +6,7 @@ can overtake the other. No I/O; only the most recent topics are remembered, and 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
@@ -139,7 +140,7 @@ class LastSent:
         sent = self._sent.pop(topic, None)  # reinserted, so the least recently used comes first
         if sent is None or sent.partition != partition:
             sent = _Sent(partition)
-        self._sent[topic] = sent
+        self._sent[sys.intern(topic)] = sent  # all subscribers share a long topic
         if len(self._sent) > _REMEMBERED:
             del self._sent[next(iter(self._sent))]
         return sent
