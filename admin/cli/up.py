@@ -196,7 +196,11 @@ def up(
     ] = None,
     router_heap: Annotated[
         int | None,
-        typer.Option(min=480, help="The router's heap in MiB.", show_default="640, or what --devices needs"),
+        typer.Option(
+            min=480,
+            help="The router's heap in MiB.",
+            show_default="640, or what --devices and the packet limit need",
+        ),
     ] = None,
     devices: Devices = None,
     client_partitions: ClientPartitions = None,

@@ -77,7 +77,9 @@ async def drop_and_move(name, relay, client, elsewhere):
     await within(moved.disconnect())
 
 
-@pytest.mark.parametrize("recovery", [0, 3_600], ids=["lost", "absent while Kafka recovers"])
+@pytest.mark.parametrize(
+    "recovery", [0, pytest.param(3_600, marks=pytest.mark.long)], ids=["lost", "absent while Kafka recovers"]
+)
 async def test_late_qos_2_messages_wills_and_tombstones_do_no_harm(
     relays, start, cluster, monkeypatch, recovery
 ):

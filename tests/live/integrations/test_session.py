@@ -81,6 +81,7 @@ async def test_another_clusters_bridge_keeps_its_default_id(stack, connect, topi
             assert await theirs.payloads() == ["queued"]
 
 
+@pytest.mark.long
 async def test_a_topic_behind_several_windows_of_a_refused_one_flows(
     stack, connect, topic, unique, tmp_path, monkeypatch
 ):

@@ -23,7 +23,11 @@ from tests.live.peers import Peer, eventually, within
 
 pytestmark = pytest.mark.system
 
-SHIFTS = pytest.mark.parametrize("shift", [-8 * 86_400, 7_200], ids=["8 days behind", "2 hours ahead"])
+SHIFTS = pytest.mark.parametrize(
+    "shift",
+    [-8 * 86_400, pytest.param(7_200, marks=pytest.mark.long)],
+    ids=["8 days behind", "2 hours ahead"],
+)
 EXPIRING = Properties(message_expiry_interval=600)
 
 
