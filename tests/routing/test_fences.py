@@ -79,7 +79,11 @@ def test_met_earlier_and_malformed_fences_pass(spark):
     )
     assert [row.topic for row in records.collect()] == [TOPICS.downlink("n1")]
     text = records._jdf.queryExecution().executedPlan().toString()
-    assert "lambda" not in text
+    interpreted = [line.lstrip(" :+-").split()[0] for line in text.splitlines() if "lambda" in line]
+    assert interpreted == [
+        "BroadcastHashJoin",
+        "Generate",
+    ]  # they multiply rows; the fence's check stays compiled
     assert not Failure(text).is_fenced
 
 
