@@ -17,12 +17,12 @@ from contracts.deadlines import push_deadline
 from contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.topic_index import TopicIndex
+from sluicemq.formats.headers import USER_PROPERTY_BYTES
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _DELETIONS = 10_000
 """How many recent deletions are remembered, to recognize an older message that follows one."""
 _DELETION_BYTES = 16 << 20  # they have no payload, but a topic and properties
-_PAIR_BYTES = 160  # the memory of an empty user property
 
 
 def charged_bytes(record: PublishRecord) -> int:
@@ -31,7 +31,9 @@ def charged_bytes(record: PublishRecord) -> int:
         return 0
     size, texts = len(record.payload), [record.topic, record.client_id]
     if (properties := record.properties) is not NO_PROPERTIES:
-        size += len(properties.correlation_data or b"") + _PAIR_BYTES * len(properties.user_properties)
+        size += len(properties.correlation_data or b"") + USER_PROPERTY_BYTES * len(
+            properties.user_properties
+        )
         texts += properties.content_type or "", properties.response_topic or ""
         texts += map("".join, properties.user_properties)
     return size + len("".join(texts).encode())

@@ -15,16 +15,15 @@ from contracts.session_event import WillBegun
 from contracts.session_record import StoredWill, will_key
 from contracts.will_record import Will
 from coordinator.sessions.effects import PublishWill, Store
-from sluicemq.formats.headers import USER_PROPERTY
+from sluicemq.formats.headers import USER_PROPERTY, USER_PROPERTY_BYTES
 
 _FREE_BYTES = 1 << 10  # an ordinary will is bounded by the quota of sessions, and is never rejected
-_USER_PROPERTY_BYTES = 160  # of Python objects
 
 
 def quota_bytes(will: Will) -> int:
     """What a will counts towards `SLUICEMQ_WILLS_MAX_BYTES`."""
     user_properties = sum(name.startswith(USER_PROPERTY) for name, _ in will.headers)
-    return max(will.size + _USER_PROPERTY_BYTES * user_properties - _FREE_BYTES, 0)
+    return max(will.size + USER_PROPERTY_BYTES * user_properties - _FREE_BYTES, 0)
 
 
 class StoredWills:

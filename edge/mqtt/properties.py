@@ -21,6 +21,7 @@ from edge.mqtt.primitives import (
 )
 from edge.mqtt.protocol import PacketType as P
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.headers import USER_PROPERTY_BYTES
 
 WILL = 0
 """A pseudo packet type for the Will Properties in CONNECT; type 0 is reserved, so it cannot collide."""
@@ -110,14 +111,13 @@ def _with_only(values: dict[str, Any]) -> Properties:
 
 NO_PROPERTIES = _with_only({})
 """The shared value of packets without properties."""
-_PAIR_BYTES = 160  # of a user property's objects
 
 
 def content_bytes(properties: Properties) -> int:
     """About the memory of a message's properties."""
     size = len(properties.content_type or "") + len(properties.response_topic or "")
     for name, value in properties.user_properties:
-        size += len(name) + len(value) + _PAIR_BYTES
+        size += len(name) + len(value) + USER_PROPERTY_BYTES
     return size + len(properties.correlation_data or b"")
 
 

@@ -24,6 +24,8 @@ CONTENT_TYPE = "content-type"
 RESPONSE_TOPIC = "response-topic"
 CORRELATION_DATA = "correlation-data"
 USER_PROPERTY = "user-property:"
+USER_PROPERTY_BYTES = 160
+"""The memory of an empty user property. Limits in bytes add it to the name and the value."""
 PACKET_ID = "packet-id"
 WILL = "will"
 """Marks a publish record as a will. The value is the connection id."""
