@@ -17,7 +17,8 @@ TIMEOUT_MS = 120_000
 
 def chromium() -> str | None:
     """The browser's executable; None if it is not installed."""
-    names = ("chromium", "chromium-browser", "google-chrome")
+    # The headless shell has no user interface, which the others build for each new context.
+    names = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
     return next((program for name in names if (program := shutil.which(name))), None)
 
 

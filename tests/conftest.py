@@ -206,6 +206,13 @@ def unique() -> Callable[[str], str]:
     return lambda name: f"{name}-{os.getpid()}-{next(_numbers)}"
 
 
+def pytest_report_teststatus(report):
+    """Name a failed test at once. A run that is ended at a time limit prints no summary."""
+    if report.failed and report.when == "call":
+        return "failed", f"\nFAILED {report.nodeid}\n", "FAILED"
+    return None
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """Show the failures of tests that passed on a rerun (`--reruns`, in CI)."""
     for report in terminalreporter.getreports("rerun"):

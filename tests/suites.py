@@ -16,6 +16,8 @@ _MODULE_MARK = re.compile(rf"^pytestmark = \[?\s*pytest\.mark\.({'|'.join(SUITES
 def suite_of(item):
     """The suite of a collected test."""
     marks = {mark.name for mark in item.iter_markers()}
+    if "long_repeats" in marks and any(item.callspec.indices.values()):
+        marks.add("long")
     return next((suite for suite in reversed(SUITES) if suite in marks), QUICK)
 
 

@@ -39,7 +39,8 @@ async def route(ready, connect):  # noqa: F811
     assert await (await connect(gateway, client_id="offline", **kept)).payloads() == ["21.5"]
 
 
-@pytest.mark.parametrize("version", [OLDEST_KAFKA, pytest.param(NEWEST_KAFKA, marks=pytest.mark.long)])
+@pytest.mark.parametrize("version", [OLDEST_KAFKA, NEWEST_KAFKA])
+@pytest.mark.long
 async def test_an_existing_kafka(version, tmp_path, monkeypatch, connect):  # noqa: F811
     monkeypatch.setenv(KAFKA_VERSION_VARIABLE, version)
     with running_kafka(tmp_path / "kafka", stop_timeout=0) as (broker, _):

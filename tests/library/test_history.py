@@ -87,12 +87,14 @@ def test_the_archive_continues_into_kafka(spark, broker, cluster, archive):
     assert numbers(spark, archive, **middle, **cluster) == list(range(2, 8))
 
 
+@pytest.mark.long
 def test_other_hours_are_not_opened(spark, archive):
     for file in archive.glob("*/*/[45].parquet"):
         file.write_bytes(b"\0" * file.stat().st_size)
     assert numbers(spark, archive, end=FIRST_MS + HOUR_MS + 1) == [0, 1, 2, 3]
 
 
+@pytest.mark.long
 def test_a_gap_is_an_error_if_the_range_needs_it(spark, broker, cluster, archive):
     delete_before(broker, 4)
     # Where the library cannot ask Kafka for its offsets, Spark's connector finds the gap. Spark 3.5 may lose its text.
@@ -103,6 +105,7 @@ def test_a_gap_is_an_error_if_the_range_needs_it(spark, broker, cluster, archive
     assert numbers(spark, archive, end=FIRST_MS + HOUR_MS, **cluster) == [0, 1]
 
 
+@pytest.mark.long
 def test_an_archive_whose_messages_have_all_expired_continues_into_kafka(spark, cluster, archive):
     commit = archive / "_spark_metadata" / "0.compact"
     commit.write_text("\n".join(commit.read_text().splitlines()[:2]))

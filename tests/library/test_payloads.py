@@ -93,6 +93,7 @@ def test_an_object_is_read_whole_or_flagged(spark):
 
 
 @pytest.mark.usefixtures("any_size")
+@pytest.mark.long
 def test_a_bad_field_spares_the_others_at_any_depth(spark):
     schema = "id int, ENERGY struct<Power double, Volts array<int>>,"
     schema += "parts array<struct<on boolean>>, by map<string,tinyint>"
@@ -172,6 +173,7 @@ def test_compressed_payloads_are_inflated_up_to_the_limit(spark):
 
 
 @pytest.mark.usefixtures("any_size")
+@pytest.mark.long
 def test_a_number_that_is_read_as_a_string_keeps_its_text(spark):
     numbers = [
         "12345678.5",
@@ -231,6 +233,7 @@ def test_times(spark, kind):
     assert read(spark, payloads, f"time {kind}, c int", *columns, **options) == payloads
 
 
+@pytest.mark.long
 def test_event_times_of_other_types_and_their_tolerance(spark):
     ahead = AT + 3_600
     payloads = [f"{AT}000", f"{ahead}"]

@@ -64,6 +64,7 @@ async def test_the_example_device_reconnects_and_gets_what_it_missed(stack, conn
         assert await process.stdout.readline() == b"command: start\n"
 
 
+@pytest.mark.long
 async def test_the_troubleshooting_commands_run(stack, administration):
     script = blocks("troubleshooting.md", "sh").replace("127.0.0.1:9092", stack.kafka)
     script = script.replace("$PWD/data", str(stack.data))

@@ -201,6 +201,7 @@ async def test_subscribing_again_in_traffic_loses_nothing(
     assert [is_copy for _, is_copy in came] == [False, True] * count  # each copy follows its live message
 
 
+@pytest.mark.long_repeats
 async def test_expiry(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
     """The expiry interval counts down, and an expired message is also deleted from Kafka."""
     publisher, early, late = await connect(gw1), await connect(gw2), await connect(gw2)
@@ -282,6 +283,7 @@ async def test_an_oversized_message_is_not_retained(
     assert seen(await subscriber.take()) == [("before", True)]
 
 
+@pytest.mark.long_repeats
 async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -312,6 +314,7 @@ async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     await asyncio.gather(*(publishers[0].publish(one, b"", retain=True) for one in topics))
 
 
+@pytest.mark.long_repeats
 async def test_a_retained_counter_never_goes_backwards_for_new_subscribers(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
@@ -361,6 +364,7 @@ async def test_a_persistent_session_gets_unacknowledged_retained_copies_again(
 
 
 @pytest.mark.roles("combined+edge")
+@pytest.mark.long
 async def test_a_slow_client_gets_more_retained_messages_than_its_queue_limit(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

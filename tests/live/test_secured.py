@@ -226,6 +226,7 @@ async def test_queued_messages_of_a_revoked_filter_are_not_delivered(
 
 
 @pytest.mark.parametrize("node", [0, 1], ids=["combined", "edge"])
+@pytest.mark.long_repeats
 async def test_a_mosquitto_deny_line_withholds_on_every_path(secured, connect, unique, node):
     root, device, application = unique("t"), unique("device"), unique("application")
     hashed = hash_password(PASSWORD.encode())

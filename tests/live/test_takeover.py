@@ -30,6 +30,7 @@ def check_farewell(came: bytes, version: int) -> None:
 
 @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
 @pytest.mark.roles("edge+combined")
+@pytest.mark.long_repeats
 async def test_a_session_that_dies_with_its_connection_is_not_handed_over(
     connect: Connecting,
     gw1: MqttAddress,
@@ -86,6 +87,7 @@ async def test_one_client_id_on_two_gateways(
 
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
+@pytest.mark.long_repeats
 async def test_repeated_takeovers_leave_one_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:

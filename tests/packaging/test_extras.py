@@ -79,6 +79,7 @@ def distributions():
 
 
 @pytest.mark.parametrize("extra", NEEDS, ids=lambda extra: extra or "none")
+@pytest.mark.long_repeats
 def test_an_extra_installs_what_its_code_imports(extra, distributions):
     installed = dependencies({extra} - {""})
     absent = {top for top, names in distributions.items() if not names & installed}

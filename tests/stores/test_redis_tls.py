@@ -73,6 +73,7 @@ def cluster(start):
 
 
 @pytest.mark.parametrize("topology", [sentinel, cluster])
+@pytest.mark.long_repeats
 def test_servers_announce_names_or_the_name_is_not_checked(topology, start, authority):
     address, announce_names = topology(start)
     own = authority.issue("client")

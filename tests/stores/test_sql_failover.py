@@ -17,6 +17,7 @@ ADDRESS_OPTIONS = {"postgresql": "host", "mariadb": "unix_socket"}
 @pytest.mark.parametrize(
     ("kind", "names"), [("postgresql", [*DATABASES]), ("mariadb", ["messages", "identity"])]
 )
+@pytest.mark.long_repeats
 def test_writers_and_readers_follow_the_address(kind, names, tmp_path_factory, request):
     option, link = ADDRESS_OPTIONS[kind], tmp_path_factory.mktemp("sql") / "a"
 

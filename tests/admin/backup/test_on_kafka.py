@@ -93,6 +93,7 @@ async def resumed(address, client_id, count):
 
 
 @pytest.mark.parametrize("client_id", ["lamp", "app1"])
+@pytest.mark.long_repeats
 async def test_open_qos_2_exchanges_keep_their_packet_ids(copying, start, client_id):
     gateway, address = await start("gw1", **APPLICATIONS)
     await subscribed(address, client_id)

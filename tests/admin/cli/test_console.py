@@ -36,6 +36,7 @@ def test_errors_have_no_control_characters(sluicemq, command):
 
 
 @pytest.mark.integration
+@pytest.mark.long
 def test_an_ascii_locale_loses_no_character(sluicemq):
     def run(line, stdin=""):
         ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0", "PYTHONIOENCODING": ""}

@@ -28,6 +28,7 @@ def store(sluicemq, many):
         StoredCredentials(database).put_if_unchanged(many, {})
 
 
+@pytest.mark.long
 def test_memory_does_not_hold_the_file(sluicemq, monkeypatch):
     count, length = 250, 20_000  # few, long rows are the cheapest way to a large file
 
@@ -73,6 +74,7 @@ def test_a_file_may_be_larger_than_an_upload(sluicemq, command, header, row):
     assert " 1" in sluicemq.works(command, file).err
 
 
+@pytest.mark.long
 def test_the_longest_exported_row_is_read():
     rules = (FILTER + "\U000e0001" * MAX_PATTERN,) * MAX_PATTERNS  # an invisible character is exported as 12
     longest = BasicCredentials(

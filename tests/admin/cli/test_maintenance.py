@@ -64,6 +64,7 @@ async def connack_code(address):
 
 
 @pytest.mark.parametrize("role", ["combined", "edge"])
+@pytest.mark.long_repeats
 async def test_a_drain_sends_clients_elsewhere_at_its_pace(start, nodes, cluster, role):
     _, other = await start("gw1")
     node, address = await start("drained", role)
@@ -125,6 +126,7 @@ async def test_an_edge_is_removed_only_after_its_messages_are_forwarded(start, n
     assert "nodes remove" in sluicemq.works("audit list --json").out
 
 
+@pytest.mark.long
 async def test_a_removed_edges_id_can_be_used_again(start, nodes, cluster):
     coordinator, _ = await start("co1", "coordinator")
     uplink = cluster.topics.uplink("site")

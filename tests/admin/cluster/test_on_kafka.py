@@ -125,6 +125,7 @@ def test_consumer_group_offsets_and_lag(
     assert {one.lag for one in by_name.values() if one.kind == "sink"} == {0}
 
 
+@pytest.mark.long
 def test_unreachable_kafka_raises_on_every_call() -> None:
     observer = KafkaObserver("127.0.0.1:1")
     for _ in range(3):

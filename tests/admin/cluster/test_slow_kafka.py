@@ -56,6 +56,7 @@ async def test_the_administration_starts_and_works(cluster, start):
     await within(stayer.client.ping())
 
 
+@pytest.mark.long
 async def test_nodes_report_the_round_trip_and_stay_ready(cluster, start):
     with (
         KafkaRelay(cluster.kafka) as relay,

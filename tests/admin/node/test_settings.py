@@ -74,6 +74,7 @@ async def test_queued_messages_survive_misconfigured_nodes(cluster, start, tmp_p
 
 
 @pytest.mark.system
+@pytest.mark.long
 def test_a_slow_kafka_does_not_fail_the_check(cluster):
     with KafkaRelay(cluster.kafka, 1.0) as relay:
         log = SettingsLog(relay.bootstrap, cluster.topics).read()

@@ -35,6 +35,7 @@ def _values(bootstrap: str, topic: str, count: int) -> list[str]:
     return [(message.value() or b"").decode() for message in messages]
 
 
+@pytest.mark.long
 def test_data_survives_kill_and_stop_and_being_copied(tmp_path: Path) -> None:
     with running_kafka(tmp_path / "data") as (broker, supervisor):
         _create(broker.bootstrap, "kept")

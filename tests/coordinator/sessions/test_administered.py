@@ -93,6 +93,7 @@ class Operator:
 
 
 @pytest.mark.parametrize("role", ["combined", "edge"])
+@pytest.mark.long_repeats
 async def test_a_session_is_administered_from_connect_to_removal(
     administered: AdministeredClients, start: Starting, unique: Callable[[str], str], role: str
 ) -> None:

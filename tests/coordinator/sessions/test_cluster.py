@@ -86,6 +86,7 @@ class TestOnTwoGateways(SharedGateways):
 
     @pytest.mark.mqtt(v3="3.1.2-6", v5="4.1.0-2")
     @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
+    @pytest.mark.long_repeats
     async def test_a_takeover_does_not_resume_a_non_persistent_session(
         self,
         two: tuple[MqttAddress, MqttAddress],
@@ -351,6 +352,7 @@ async def test_a_lost_gateways_wills_are_published_once(
 
 
 @pytest.mark.parametrize("nodes", [["gw1"], ["gw1", "gw2"]], ids=["alone", "together"])
+@pytest.mark.long_repeats
 async def test_the_last_gateways_publish_their_wills_before_they_stop(
     nodes, start, cluster, unique, monkeypatch
 ):

@@ -60,6 +60,7 @@ def test_readiness_fails_while_kafka_is_stalled(going_on: Stack) -> None:
     until(lambda: not failing(going_on, "gw1") and not failing(going_on, "router"))
 
 
+@pytest.mark.long
 def test_readiness_fails_while_router_and_store_are_stalled(going_on: Stack) -> None:
     until(lambda: not failing(going_on, "gw1") and not failing(going_on, "sink"))
     for part in ("router", "valkey"):

@@ -99,6 +99,7 @@ async def test_a_resend_keeps_the_message_and_reaches_nobody_else(
     )
 
 
+@pytest.mark.long
 async def test_the_api_pages_and_resends_any_number(stack, connect, topic, unique, tmp_path, monkeypatch):
     monkeypatch.setattr(routes, "MOST_RESENT", 1_000)
     name, peer, numbers = (

@@ -61,6 +61,7 @@ def test_a_failing_rule_yields_nothing(run):
 
 
 @pytest.mark.parametrize("reports_to", [REPORTS, None])
+@pytest.mark.long_repeats
 def test_a_failing_transformation_drops_the_message_or_is_skipped(run, reports_to):
     optional = sql("SELECT string(parse_json(string(payload)):to) AS topic FROM messages")
     copy = rule("SELECT 1 || topic AS topic FROM messages")
@@ -120,6 +121,7 @@ def test_a_failure_in_a_join_condition_or_a_filter(run, spark, tmp_path):
 
 
 @pytest.mark.parametrize("mode", ["CODEGEN_ONLY", "NO_CODEGEN"])
+@pytest.mark.long_repeats
 def test_an_exhausted_stack_or_heap_fails_only_its_message(run, spark, request, mode):
     for name, value in {"factoryMode": mode, "wholeStage": mode == "CODEGEN_ONLY"}.items():
         spark.conf.set(f"spark.sql.codegen.{name}", value)

@@ -155,6 +155,7 @@ def test_files_of_version_1_are_read_beside_new_ones_until_compaction_converts_t
     assert plain() == decoded[:20]
 
 
+@pytest.mark.long
 def test_filtered_and_expired_messages_do_not_return(spark, publishes, tmp_path, monkeypatch, caplog):
     replay = Replay(spark, publishes.bootstrap, publishes.topics, archive=str(tmp_path))
     publishes.publish(7)

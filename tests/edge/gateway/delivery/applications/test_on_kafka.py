@@ -238,6 +238,7 @@ class TestOnTwoGateways(SharedGateways):
         assert progress == Progress(0, acked=(1, 3))
 
 
+@pytest.mark.long_repeats
 async def test_a_slow_client_loses_nothing(cluster: Cluster, start: Starting, client_id: str) -> None:  # I10
     _, address = await start("gw1", application_clients="app.*", max_queued=50)
     router = Router(cluster, client_id)
@@ -266,6 +267,7 @@ async def test_an_application_without_a_topic_has_no_persistent_session(
     assert "letters and digits" in session.warning
 
 
+@pytest.mark.long_repeats
 async def test_an_application_becomes_a_device(cluster: Cluster, start: Starting, client_id: str) -> None:
     _, as_application = await start("gw1", application_clients="app.*", app_removal_delay=0)
     Agreement(SettingsLog(cluster.kafka, cluster.topics).read()).change(
