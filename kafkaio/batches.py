@@ -9,9 +9,11 @@ from typing import cast
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from kafkaio.clients import READER_SETTINGS, new_consumer
+from kafkaio.clients import PREFETCHED_RECORDS, READER_SETTINGS, new_consumer
 from kafkaio.query_client import Partition
 from sluicemq.kafka.connection import Kafka
+
+_RESUMED_FETCH = 0.015  # seconds; `fetch.queue.backoff.ms` and a round trip
 
 offset_of = cast(Callable[[Message], int], Message.offset)
 """The offset of a consumed record."""
@@ -40,15 +42,19 @@ class Batch:
 
 
 def poll_batch(consumer: Consumer, size: int, seconds: float) -> Batch | None:
-    """Wait for one record or event, then add those already fetched, up to `size`; None on timeout.
+    """Wait for one record or event, and return up to `size`, from about two fetches at most; None on timeout.
 
     Raises:
         KafkaException: The consumer had a fatal error.
     """
-    first = consumer.poll(seconds)  # `consume` with a timeout would wait for a full batch
-    if first is None:
+    messages = consumer.consume(size, 0)
+    if not messages:
+        messages = _next_fetch(consumer, size, seconds)
+    elif seconds and PREFETCHED_RECORDS <= len(messages) < size:
+        # It has stopped fetching while the caller was busy. What came since then would wait for another whole turn.
+        messages += _next_fetch(consumer, size - len(messages), min(seconds, _RESUMED_FETCH))
+    if not messages:
         return None
-    messages = [first, *consumer.consume(size - 1, 0)]
     if not any(map(Message.error, messages)):
         return Batch(messages)
     batch = Batch([])
@@ -63,6 +69,11 @@ def poll_batch(consumer: Consumer, size: int, seconds: float) -> Batch | None:
         else:
             batch.errors.append(error)
     return batch
+
+
+def _next_fetch(consumer: Consumer, size: int, seconds: float) -> list[Message]:
+    first = consumer.poll(seconds)  # `consume` with a timeout would wait for a full batch
+    return [] if first is None else [first, *consumer.consume(size - 1, 0)]
 
 
 def request_leaders(consumer: Consumer, topic: str) -> None:

@@ -56,18 +56,19 @@ _TRANSACTIONAL_PRODUCER: dict[str, Any] = {
     "retry.backoff.ms": 5,
     "topic.metadata.refresh.fast.interval.ms": 100,  # by default it follows retry.backoff.ms
 }
+PREFETCHED_RECORDS = 8
 _CONSUMER = {
     "group.id": READER_GROUP,
     "enable.auto.commit": False,
     "auto.offset.reset": "earliest",  # skip only what retention has deleted
     "isolation.level": "read_committed",
-    "fetch.max.bytes": 8 << 20,  # Kafka exceeds this and the next limit for a single larger record
+    "fetch.max.bytes": 4 << 20,  # Kafka exceeds this and the next limit for a single larger record
     "fetch.message.max.bytes": MAX_ROUTED_RECORD_BYTES,
     # Above either limit it fetches no more. librdkafka counts only the bytes of values, but properties and wills are
     # in headers. So the count is low too, and a reader under back-pressure holds little more than one fetch (I24).
-    "queued.max.messages.kbytes": 8_192,
-    "queued.min.messages": 8,
-    "fetch.queue.backoff.ms": 5,  # after a fetch that fills the queue, so load makes larger ones; the default is 1 s
+    "queued.max.messages.kbytes": 4_096,
+    "queued.min.messages": PREFETCHED_RECORDS,
+    "fetch.queue.backoff.ms": 5,  # how often it looks whether a full queue has room again; the default is 1 s
 }
 
 

@@ -1,0 +1,42 @@
+"""What one poll takes from a consumer that stops fetching while it holds a few records."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from kafkaio.batches import poll_batch
+from kafkaio.clients import PREFETCHED_RECORDS as FULL
+
+RECORD = SimpleNamespace(error=lambda: None)
+FETCH = 100
+
+
+class Consumer:
+    """Each wait brings one more fetch."""
+
+    def __init__(self, held):
+        self.held = held
+
+    def consume(self, most, _seconds):
+        taken = min(most, self.held)
+        self.held -= taken
+        return [RECORD] * taken
+
+    def poll(self, seconds):
+        self.held = self.held or (FETCH if seconds else 0)
+        return next(iter(self.consume(1, 0)), None)
+
+
+@pytest.mark.parametrize(
+    ("held", "size", "seconds", "taken"),
+    [
+        pytest.param(0, 1_000, 1, FETCH, id="idle"),
+        pytest.param(FULL - 1, 1_000, 1, FULL - 1, id="still fetching"),
+        pytest.param(FULL, 1_000, 1, FULL + FETCH, id="stopped"),
+        pytest.param(FULL, 1_000, 0, FULL, id="must not wait"),
+        pytest.param(FULL, FULL, 1, FULL, id="no room"),
+        pytest.param(FULL, FULL + 1, 1, FULL + 1, id="little room"),
+    ],
+)
+def test_a_batch_includes_what_came_while_the_caller_was_busy(held, size, seconds, taken):
+    assert len(poll_batch(Consumer(held), size, seconds).records) == taken
