@@ -15,6 +15,7 @@ from enum import StrEnum
 from typing import Annotated
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from contracts.routed_record import decode_route
 from sluicemq.formats import headers as h
@@ -78,6 +79,15 @@ class Message(msgspec.Struct, frozen=True):
     """All headers of the record, as read; `publish_record` and `decode_route` read them."""
     queued_at_ms: int = 0
     """The record's timestamp; read only for an integration."""
+    memory_bytes: int = 0
+    """About its whole memory, in which an edge and its forwarder count credit. Measured unless a page states it."""
+
+    def __post_init__(self) -> None:
+        if not self.memory_bytes:
+            texts = len(self.topic) + len(self.filter) + len(self.client_id)
+            size = MESSAGE_BYTES + len(self.value) + len(_encode(self.headers)) + texts
+            further = len(self.headers) - _USUAL_HEADERS
+            force_setattr(self, "memory_bytes", size + _HEADER_BYTES * further if further > 0 else size)
 
     @property
     def content_bytes(self) -> int:
@@ -85,14 +95,6 @@ class Message(msgspec.Struct, frozen=True):
         if len(self.headers) <= _USUAL_HEADERS:
             return len(self.value)
         return len(self.value) + sum(_HEADER_BYTES + len(value or b"") for _, value in self.headers)
-
-    @property
-    def memory_bytes(self) -> int:
-        """About its whole memory. An edge and its forwarder count credit in it, so both must get the same number."""
-        texts = len(self.topic) + len(self.filter) + len(self.client_id)
-        size = MESSAGE_BYTES + len(self.value) + len(_encode(self.headers)) + texts
-        further = len(self.headers) - _USUAL_HEADERS
-        return size + _HEADER_BYTES * further if further > 0 else size
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from contracts.wall_clock import epoch_ms
 from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
 from coordinator.forwarding.recent_records import memory_of
 
-_ENCODING_BYTES = 120  # per message: field names and numbers
+_ENCODING_BYTES = 135  # per message: field names and numbers
 _OFFSET_BYTES = 10
 _LATE_MS = 1_000  # half of the time for which a CONNACK waits for the forwarder
 _MAX_MESSAGES, _MAX_BYTES = 1_000_000, 1 << 30  # whatever an edge asks for
@@ -52,8 +52,8 @@ class Attachment:
         self._id = attach.attachment
         self._budget = budget
         self._deduplication = dict(resume.deduplication) if resume else {}
-        self._queue: OrderedDict[int, tuple[Message, int | None, int]] = OrderedDict()
-        """By offset: the message, its timestamp and its size."""
+        self._queue: OrderedDict[int, tuple[Message, int | None]] = OrderedDict()
+        """By offset: the message and its timestamp."""
         self._unread = BitMap64()
         self._stored_from = 0
         """The store lacks the unread messages before this offset."""
@@ -161,9 +161,8 @@ class Attachment:
         while self._unread and not (self._queue and self._bytes >= self._max_bytes):
             offset = self._unread.min()
             if (message := found.get(offset)) is not None:
-                size = message.memory_bytes
-                self._queue[offset] = message, None, size
-                self._bytes += size
+                self._queue[offset] = message, None
+                self._bytes += message.memory_bytes
             elif offset not in complete:
                 break
             self._unread.remove(offset)
@@ -212,7 +211,8 @@ class Attachment:
         """Dequeue about `room` bytes, as far as the credit allows. Also returns the room that is left."""
         messages = []
         while room > 0 and self._queue and self._message_credit > 0 and self.byte_credit > 0:
-            _, (message, at_ms, size) = self._queue.popitem(False)
+            _, (message, at_ms) = self._queue.popitem(False)
+            size = message.memory_bytes
             messages.append((message, at_ms))
             self._bytes -= size
             self.byte_credit -= size if self._counts_memory else len(message.value)
@@ -235,7 +235,7 @@ class Attachment:
             if unread:
                 self._unread.add(message.offset)
                 return
-            self._queue[message.offset] = message, at_ms, size
+            self._queue[message.offset] = message, at_ms
             self._bytes += size
             if self._bytes > RESERVED_BYTES:
                 self._charge()
@@ -254,7 +254,7 @@ class Attachment:
         queued = set(filter(self._queue.__contains__, offsets))
         unread = [at for at in offsets if at in self._unread] if self._unread else []
         for offset in queued:
-            self._bytes -= self._queue.pop(offset)[2]
+            self._bytes -= self._queue.pop(offset)[0].memory_bytes
         for offset in unread:
             self._unread.discard(offset)
         return bool(queued or unread)

@@ -31,9 +31,9 @@ class Claim(NamedTuple):
     size: int
 
 
-def claim_for(message: Message, size: int) -> Claim | None:
-    """None for a message that needs none, given its `memory_bytes`."""
-    if size <= WRITE_BYTES:
+def claim_for(message: Message) -> Claim | None:
+    """None for a message that needs none."""
+    if (size := message.memory_bytes) <= WRITE_BYTES:
         return None
     if size - len(message.value) > WRITE_BYTES:  # each receiver has its own topic and properties
         return Claim((message.client_id, message.offset), size)

@@ -54,7 +54,7 @@ class ReadAhead:
         if not self.messages or (self.requeuing is not None and self.requeuing.pending):
             return
         messages = list(self.messages)
-        self._first_evicted = messages[0].offset, claim_for(messages[0], messages[0].memory_bytes)
+        self._first_evicted = messages[0].offset, claim_for(messages[0])
         self.window = min(max(min(self.size, self.window) // 2, RESERVED_BYTES), self._max_bytes)
         self.messages.clear()
         self.size = 0

@@ -147,13 +147,12 @@ class Sender:
         self.connection.changed()
 
     def send(
-        self, message: Message, size: int, *, dup: bool, was_sent: bool = False, is_uncertain: bool = False
+        self, message: Message, *, dup: bool, was_sent: bool = False, is_uncertain: bool = False
     ) -> bool:
         """Send a message; check `can_send` and `can_write` first.
 
         Args:
             message: The message.
-            size: Its `memory_bytes`.
             dup: Whether it may have been sent before.
             was_sent: Whether it certainly was. It is then resent even if the client has unsubscribed [MQTT-3.10.4-3].
             is_uncertain: Whether it was queued before this connection, and it is unknown what was sent then.
@@ -161,7 +160,7 @@ class Sender:
         Returns:
             False if it was dropped, after which the feed calls `abandonment`.
         """
-        if size > WRITE_BYTES:
+        if message.memory_bytes > WRITE_BYTES:
             self._is_writing = True
             message = structs.replace(message, value=self._writes.share(self.connection, message.value))
         try:
@@ -177,10 +176,9 @@ class Sender:
                 extra={"client": self.client_id, "topic": message.topic, "message_id": source},
             )
             outcome = None
-        self._unwritten += size - MESSAGE_BYTES
-        if (
-            self._is_writing or self._unwritten >= WRITE_BYTES
-        ):  # only a write shows whether the socket is full
+        self._unwritten += message.memory_bytes - MESSAGE_BYTES
+        # Only a write shows whether the socket is full.
+        if self._is_writing or self._unwritten >= WRITE_BYTES:
             self._unwritten = 0
             self.connection.write_output()
             self.release_written()

@@ -240,16 +240,15 @@ class ApplicationFeed:
         self._sender.release_written()
         queued = len(self._unsent)
         while self._unsent and not self._releases and self._may_send(self._unsent[0].offset):
-            size = self._unsent[0].memory_bytes
-            if not self._sender.can_write(claim_for(self._unsent[0], size)):
+            if not self._sender.can_write(claim_for(self._unsent[0])):
                 self._refund(self._unsent[0].offset)
                 break
             message = self._unsent.popleft()
-            self._ahead.size -= size
+            self._ahead.size -= message.memory_bytes
             dup = message.offset in self._sent_before
             is_uncertain = self._is_guessed and message.offset < self._replay_end
             if self._sender.send(
-                message, size, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
+                message, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
             ):
                 self._in_flight[message.offset] = content = message.content_bytes
                 self._in_flight_bytes += content

@@ -61,17 +61,16 @@ class Feed:
         sender.release_written()
         ahead, queued = self._buffer.ahead, len(unsent)
         while unsent and not self._releases and sender.can_send(unsent[0].offset):
-            size = self._buffer.sizes[unsent[0].offset]
-            if not sender.can_write(claim_for(unsent[0], size)):
+            if not sender.can_write(claim_for(unsent[0])):
                 break
             message = unsent.popleft()
-            ahead.size -= size
+            ahead.size -= message.memory_bytes
             dup = was_sent = message.offset in self._sent_before
             is_uncertain = self._is_sent_unknown and message.offset <= backlog.last_offset
             if is_uncertain and self._maybe_sent:
                 self._maybe_sent -= 1
                 dup = True
-            if not sender.send(message, size, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
+            if not sender.send(message, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
                 self._drop(message)
         ahead.pumped(sender, has_sent=len(unsent) < queued)
         self._replenish(self._buffer)
