@@ -88,9 +88,7 @@ async def test_a_new_subscription_does_not_inherit_the_queue_of_an_ended_one(ses
 async def test_a_superseded_retained_message_is_not_sent_after_the_loss_of_a_node():
     setting = device.Setting()
     for offset, headers in enumerate([live(6, retain=True), copy(5, is_new=True)]):
-        setting.sender.send(
-            persisted_record.decode(offset, b"c", b"x", headers), 1_000, dup=True, is_uncertain=True
-        )
+        setting.sender.send(persisted_record.decode(offset, b"c", b"x", headers), dup=True, is_uncertain=True)
     assert [packet.retain for packet in setting.client.packets()] == [False]
 
 
