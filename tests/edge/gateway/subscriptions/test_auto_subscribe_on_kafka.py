@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
 
 from contracts import subscription_record
 from contracts.subscription_record import SubscriptionRecord
 from edge.mqtt.properties import Properties
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
 from tests.live.peers import V3_1_1, V5, Peer, eventually
 from tests.nodes import Cluster, Starting
 
@@ -22,21 +23,24 @@ class SubscriptionLog:
     """The newest record of each key in the partitions of some filters."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self._consumer = Consumer({"bootstrap.servers": cluster.kafka, "group.id": "test"})
-        self._consumer.assign([TopicPartition(cluster.topics.subscriptions, n, 0) for n in range(2)])
+        self._topic, self._offsets, self._reader = (
+            cluster.topics.subscriptions,
+            Offsets(cluster.kafka),
+            RangeReader(cluster.kafka),
+        )
+        self._positions: dict[int, int] = {}
         self._found: dict[bytes | None, tuple[bytes | None, int]] = {}
 
     def look(self, client_id: str, filter: str) -> tuple[SubscriptionRecord | None, int]:
         """The subscription as it stands, and how many records its key has had."""
-        while (message := self._consumer.poll(0.1)) is not None:
-            before = self._found.get(message.key(), (None, 0))
-            self._found[message.key()] = (message.value(), before[1] + 1)
+        for number, end in self._offsets.ends(self._topic).items():
+            for message in self._reader.records(self._topic, number, self._positions.get(number, 0), end):
+                before = self._found.get(message.key(), (None, 0))
+                self._found[message.key()] = (message.value(), before[1] + 1)
+            self._positions[number] = end
         key = subscription_record.encode_key(client_id, filter)
         value, count = self._found.get(key, (None, 0))
         return (None if value is None else subscription_record.decode(key, value)), count
-
-    def close(self) -> None:
-        self._consumer.close()
 
 
 async def test_clients_are_subscribed_automatically(cluster: Cluster, start: Starting) -> None:
@@ -64,4 +68,3 @@ async def test_clients_are_subscribed_automatically(cluster: Cluster, start: Sta
     await eventually(lambda: (r := record("to/c1")) is not None and r.qos == 2, "it subscribes itself")
     for each in (back, other):
         each.client.drop()
-    log.close()

@@ -121,7 +121,6 @@ async def test_a_return_writes_only_the_record_that_differs(
     for filter in ("kept", "t"):
         await peer.subscribe(filter, qos=1)
     assert [log.look("c", filter)[1] for filter in ("kept", "t")] == [1, 3]
-    log.close()
     peer.client.drop()
 
 
@@ -141,5 +140,4 @@ async def test_a_gateway_rewrites_a_stale_location_of_its_client(
     assert (here.node, count) == ("gw1", 1)
     write(cluster, replace(here, node="gw2"))
     await eventually(lambda: log.look("c", "t") == (here, 3), "it says so")
-    log.close()
     peer.client.drop()
