@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from confluent_kafka import Message
 
+from contracts.record_sizes import record_bytes
+
 
 def record_headers(message: Message) -> list[tuple[str, bytes | None]]:
     """The record's headers."""
@@ -13,3 +15,8 @@ def record_headers(message: Message) -> list[tuple[str, bytes | None]]:
 def position_of(message: Message) -> tuple[int, int]:
     """The record's partition and offset."""
     return message.partition(), message.offset()  # type: ignore[return-value]
+
+
+def size_of(message: Message) -> int:
+    """The record's bytes. Topics, properties and wills are in keys and headers, so the value alone bounds nothing."""
+    return record_bytes(message.key() or b"", message.value(), record_headers(message))

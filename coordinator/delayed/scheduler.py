@@ -25,7 +25,7 @@ from kafkaio.batches import last_per_key
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of, record_headers
+from kafkaio.records import position_of, record_headers, size_of
 from kafkaio.transactions import Transaction
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -33,7 +33,7 @@ from sluicemq.formats.errors import RecordError
 log = logging.getLogger(__name__)
 
 _BATCH_MESSAGES = 500  # messages per transaction
-_BATCH_BYTES = 8 << 20  # their payloads are in memory meanwhile
+_BATCH_BYTES = 8 << 20  # they are in memory meanwhile
 _IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
 
 
@@ -58,8 +58,7 @@ class DelayedPartition:
         _, offset = position_of(message)
         self.next_offset = max(self.next_offset, offset + 1)
         key = message.key() or b""
-        value = message.value()
-        if value is None:
+        if message.value() is None:
             if (requested := delayed_record.decode_cancellation(key)) is None:
                 self.remove(key)
             elif requested in self.timers:
@@ -72,7 +71,7 @@ class DelayedPartition:
             log.warning("Skipping delayed record %d:%d: %s", self.number, offset, error)
             return
         self.to_cancel.discard(key)  # that request was for the message which this one replaces
-        self.timers.put(key, due_ms, offset, len(value))
+        self.timers.put(key, due_ms, offset, size_of(message))
 
     def remove(self, key: bytes) -> None:
         """Forget a message whose tombstone is committed."""

@@ -25,6 +25,7 @@ from edge.mqtt.events import (
     SubscribeReceived,
     UnsubscribeReceived,
 )
+from edge.mqtt.properties import content_bytes
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
@@ -125,8 +126,9 @@ class ConnectionEvents:
 
     def may_drain(self, connection: Connection) -> bool:
         """Charge a closed connection to a shared budget, because socket limits no longer bound it."""
-        will = connection.will
-        size = _CONNECTION_BYTES + connection.core.backlog_bytes + (len(will.payload) if will else 0)
+        size = _CONNECTION_BYTES + connection.core.backlog_bytes
+        if will := connection.will:
+            size += len(will.topic) + len(will.payload) + content_bytes(will.properties)
         self._draining[connection] = size
         self._drain_budget -= size
         return self._drain_budget >= 0

@@ -23,6 +23,7 @@ from kafkaio.groups.stalls import Stalls
 from kafkaio.groups.writers import Writers
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from kafkaio.records import size_of
 from kafkaio.shared_clients import shared_clients
 from kafkaio.transactions import transaction
 from sluicemq.kafka.timeouts import round_trip
@@ -118,6 +119,11 @@ class Assignment(Generic[State]):
     def waiting(self) -> int:
         """How many records wait for the next batch."""
         return sum(len(slot.records) for slot in self._slots.values())
+
+    @property
+    def waiting_bytes(self) -> int:
+        """Their size, which takes a while to measure."""
+        return sum(size_of(record) for slot in self._slots.values() for record in slot.records)
 
     def take(self, polled: Batch) -> None:
         """Keep polled records for the next batch. Those of a paused partition are fetched again after its seek."""

@@ -32,6 +32,7 @@ log = logging.getLogger(__name__)
 
 BATCH = 1_000
 """The most records in a batch."""
+_BATCH_BYTES = 8 << 20  # that may gather during a slow batch; a single poll is bounded by its fetches
 _TICK = 0.02  # seconds that a poll may wait while the loop also waits for another thread
 _SLOW = 1.0  # seconds after which polling continues alongside a batch
 _STUCK = 60.0  # seconds without a commit after which polling stops, so that other members take over
@@ -189,8 +190,12 @@ class _Member(Generic[State]):
                 else:
                     self._stalls.begin(_BATCH, "a batch makes no progress; check Kafka and the session store")
                 if idle < self._round_trip.limit(_STUCK, 20):
+                    before = self._assignment.waiting
                     self._poll(0)
-                    if self._assignment.waiting >= BATCH:
+                    waiting = self._assignment.waiting
+                    if waiting >= BATCH or (
+                        waiting > before and self._assignment.waiting_bytes >= _BATCH_BYTES
+                    ):
                         self._assignment.pause()
                     self._assignment.advance()
                     self._assignment.update_membership()

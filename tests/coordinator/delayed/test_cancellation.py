@@ -120,3 +120,13 @@ def test_a_message_is_either_cancelled_or_published_once_and_reported_so(steps):
     cancelled = simulation.in_time
     assert sorted(simulation.published) == [key for key in KEYS if key not in cancelled]
     assert reported == {(key, Outcome.CANCELLED if key in cancelled else Outcome.PUBLISHED) for key in KEYS}
+
+
+def test_properties_count_towards_the_bytes_of_a_transaction():
+    simulation = Simulation()
+    for number in range(20):
+        simulation.append(
+            encode_key("large", str(number)), b"", [("correlation-data", bytes(1 << 20)), due_header(0)]
+        )
+    simulation.take_over(is_compacted=False)
+    assert 0 < len(simulation.state.timers.take_due(0, 500, 8 << 20)) <= 8

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from contextlib import ExitStack, closing
+from random import Random
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -302,12 +303,13 @@ async def test_a_batch_that_a_revocation_waits_for_commits_in_the_new_generation
     assert (first.values, handed_over, len(first.loads)) == ([b"1"], [[0, 1]], 2)
 
 
-async def test_more_than_a_batch_arrives_during_a_slow_one(group, monkeypatch):
+@pytest.mark.parametrize(("count", "size"), [(3 * worker.BATCH, 1), (60, 500_000)], ids=["many", "large"])
+async def test_more_than_a_batch_arrives_during_a_slow_one(group, monkeypatch, count, size):
     group.create(1)
     paused, pause = threading.Event(), Assignment.pause
     monkeypatch.setattr(Assignment, "pause", lambda assignment: (pause(assignment), paused.set()))
     collector = group.join(before_commit=group.release.wait)
-    values = [b"%d" % number for number in range(3 * worker.BATCH)]
+    values = [Random(number).randbytes(size) + b"%d" % number for number in range(count)]
     group.write(*values)
     await eventually(paused.is_set, "the pause")
     group.release.set()
