@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import gc
 import logging
 import resource
@@ -21,13 +22,14 @@ from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.remote_edge import RemoteEdge, create_edge
 from edge.gateway.sessions.drain import Drain
 from edge.gateway.settings.config import GatewayConfig
-from telemetry.background import crash, exiting_on_failure
+from telemetry.background import crash, exiting_on_failure, watched
 from telemetry.node.indicators import Indicators
 from telemetry.node.observed import Observed
 
 log = logging.getLogger(__name__)
 
 NodeConfig = GatewayConfig | CoordinatorConfig
+_TRIM_SECONDS = 10.0
 _MACOS_OPEN_MAX = 10_240  # macOS reports an unlimited hard limit, but rejects it as the soft one
 
 
@@ -66,6 +68,7 @@ async def serve(config: NodeConfig) -> None:
     signalled = asyncio.create_task(stopping.wait())
     while not stopping.is_set():
         async with AsyncExitStack() as shutdown:
+            shutdown.callback(watched(asyncio.create_task(_return_free_memory())).cancel)
             drains: list[Drain] = []
             running = asyncio.create_task(_run_incarnation(config, shutdown, drains))
             await asyncio.wait([running, signalled], return_when=asyncio.FIRST_COMPLETED)
@@ -75,6 +78,14 @@ async def serve(config: NodeConfig) -> None:
             with suppress(asyncio.CancelledError):
                 await running
             log.info("Stopping %s", config.node)
+
+
+async def _return_free_memory() -> None:
+    """Otherwise glibc keeps the memory of large messages, which Python cannot reuse for small objects."""
+    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+    while trim is not None:
+        await asyncio.sleep(_TRIM_SECONDS)
+        await asyncio.to_thread(trim, ctypes.c_size_t(0))
 
 
 async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack, drains: list[Drain]) -> None:
