@@ -227,6 +227,12 @@ class Dispatch:
             writes.append(Mark(group, False))
         return writes
 
+    def forget_empty(self, changed: set[str], members_of: MembersOf) -> None:
+        """Drop the strategies of those groups that have no member left."""
+        for group in self._group_strategies.keys() & changed:
+            if not members_of(group):
+                del self._group_strategies[group]
+
     def take_dropped(self) -> list[str]:
         """The group of each message that the last `plan` found no member for."""
         dropped, self.dropped = self.dropped, []

@@ -150,6 +150,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         changed = self._view.groups.take_changed()
         for partition in partitions:
             partition.due |= changed & partition.dispatch.parked
+            partition.dispatch.forget_empty(changed, self._view.groups.members)
 
     def _plan(self, busy: Sequence[DispatchedPartition]) -> Decided:
         nodes = self._reachable({message.group for one in busy for message in one.dispatch.pending})

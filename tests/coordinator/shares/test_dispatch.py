@@ -234,3 +234,12 @@ def test_parked_messages_are_split_into_bounded_batches(monkeypatch: pytest.Monk
     assert portions() == [2, 2, 2, 1]
     monkeypatch.setattr(dispatch_module, "PORTION_BYTES", 5)
     assert portions() == [1] * 7
+
+
+@pytest.mark.parametrize(("remaining", "second"), [([], "a"), ([member("a")], "b")])
+def test_a_group_keeps_its_turn_only_while_it_has_members(remaining, second):
+    dispatch, members = taken(1), (member("a"), member("b"))
+    assert chosen(planned(dispatch, *members)) == ["a"]
+    dispatch.forget_empty({G}, lambda _: remaining)
+    dispatch.take(1, b"", message(1, "0:1"))
+    assert chosen(planned(dispatch, *members)) == [second]
