@@ -1,13 +1,12 @@
 """What one poll takes from a consumer that stops fetching while it holds a few records."""
 
-from types import SimpleNamespace
-
 import pytest
+from confluent_kafka import Message
 
 from kafkaio.batches import poll_batch
 from kafkaio.clients import PREFETCHED_RECORDS as FULL
 
-RECORD = SimpleNamespace(error=lambda: None)
+RECORD = Message(partition=0, offset=0)
 FETCH = 100
 
 
