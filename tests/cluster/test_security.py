@@ -153,6 +153,7 @@ def test_the_spark_api_works_with_the_documented_acls(secured_cluster, spark, un
     assert [(row.key, row.value) for row in inbox] == [(b"batch/oslo", b"-3"), (b"stream/oslo", b"-3")]
 
 
+@pytest.mark.long
 def test_a_frozen_bootstrap_server_is_skipped(secured_cluster):
     secured_cluster.signal(1, signal.SIGSTOP)
     try:

@@ -259,6 +259,7 @@ def test_the_default_event_time_is_that_of_a_spooled_publish(spark):
 
 
 @pytest.mark.usefixtures("any_size")
+@pytest.mark.long_repeats
 def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
     chance, whole = (
         random.Random(30),

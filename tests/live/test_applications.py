@@ -34,6 +34,7 @@ def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> s
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 @pytest.mark.parametrize("qos", [1, 2])
 @pytest.mark.roles("combined+edge")
+@pytest.mark.long_repeats
 async def test_queued_messages_are_delivered_on_reconnect(
     connect: Connecting,
     gw1: MqttAddress,

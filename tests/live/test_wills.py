@@ -69,6 +69,7 @@ async def test_will_publication_depends_on_how_the_connection_ends(
     assert await watcher.payloads(1 + is_published) == ["gone"] * is_published + ["fence"]
 
 
+@pytest.mark.long_repeats
 async def test_a_takeover_publishes_the_will_once(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

@@ -233,6 +233,7 @@ def test_share_groups_of_devices_are_listed(visit: Visit) -> None:
     expect(visitor.row("$share/g/jobs/#")).to_contain_text("lamp-00")
 
 
+@pytest.mark.long
 def test_a_drain_is_listed_in_the_audit_trail(visit: Visit) -> None:
     visitor = visit(UserRole.ADMINISTRATOR, "/nodes")
     visitor.button("Drain: gw1").click()

@@ -215,6 +215,7 @@ def test_the_theme_persists(visit: Visit) -> None:
     expect(page.locator("body")).to_have_class(re.compile("body--dark"))
 
 
+@pytest.mark.long
 def test_a_name_with_a_slash_through_filters_import_and_removal(visit, console):
     stored = StoredCredentials(console.database)
     stored.add(X509Credentials(name="hall/1", common_name="hall"))
@@ -263,6 +264,7 @@ def test_rules_of_all_kinds_are_shown_and_edited_without_markers(visit, console)
     stored.remove("mixed")
 
 
+@pytest.mark.long
 def test_the_withhold_rule_survives_an_edit(visit, console):
     stored = StoredCredentials(console.database)
     stored.add(X509Credentials(name="hub", common_name="hub", rules=Rules((), ("(?filter)a", "(?withhold)"))))

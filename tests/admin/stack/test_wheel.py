@@ -44,6 +44,7 @@ def test_the_notebooks_find_their_part_of_bench(wheel: Path, tmp_path: Path) -> 
     subprocess.run(command, env={**os.environ, "PYTHONPATH": path}, cwd=tmp_path, check=True)
 
 
+@pytest.mark.long
 def test_a_new_wheel_replaces_the_old_one(wheel: Path, tmp_path: Path) -> None:
     (tmp_path / "sluicemq-0.0.1-py3-none-any.whl").touch()
     assert build_wheel(tmp_path).name == wheel.name

@@ -149,6 +149,7 @@ def expiring(version: int) -> Properties:
 
 @pytest.mark.usefixtures("entity")
 @pytest.mark.parametrize(("published", "granted"), [(1, 1), (0, 1), (1, 0)])
+@pytest.mark.long_repeats
 async def test_each_message_goes_to_one_member(
     cluster: Cluster, two: Any, unique: Callable[[str], str], published: int, granted: int
 ) -> None:
