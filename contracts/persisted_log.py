@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
@@ -43,8 +44,8 @@ class Repeats:
 
     def __init__(self) -> None:
         self._highest: dict[int, int] = {}
-        # (client id, group); the group is empty for non-shared filters.
-        self._seen: dict[int, set[tuple[str, str]]] = {}
+        self._seen: dict[int, dict[str, set[str]]] = {}
+        """By source partition and group, the client ids. The group is empty for non-shared filters."""
 
     @property
     def highest(self) -> Mapping[int, int]:
@@ -58,19 +59,26 @@ class Repeats:
         highest = self._highest.get(source_partition, -1)
         if source_offset > highest:
             self._highest[source_partition] = source_offset
-            self._seen[source_partition] = {(client_id, _group_of(filter))}
+            self._seen[source_partition] = {_group_of(filter): {client_id}}
             return False
         if source_offset < highest or source_offset < 0:
             return True
-        seen, pair = self._seen[source_partition], (client_id, _group_of(filter))
-        if pair in seen:
+        seen = self._seen[source_partition].setdefault(_group_of(filter), set())
+        if client_id in seen:
             return True
-        seen.add(pair)
+        seen.add(client_id)
         return False
+
+    def passed(self, source_partition: int, source_offset: int) -> None:
+        """A router's marker shows that it has written all earlier messages. This forgets a broadcast's recipients."""
+        seen = self._seen.get(source_partition, {}).get(_NO_GROUP, ())
+        if len(seen) > 1 and source_offset > self._highest[source_partition]:
+            self._highest[source_partition] += 1
+            self._seen[source_partition] = {}
 
     def has_highest(self, source_partition: int, client_id: str) -> bool:
         """Whether a client got the message at the highest offset through a non-shared filter."""
-        return (client_id, _NO_GROUP) in self._seen[source_partition]
+        return client_id in self._seen[source_partition].get(_NO_GROUP, ())
 
     def include(self, other: Repeats) -> None:
         """Merge another state into this one. The higher offset of each source partition wins."""
@@ -78,9 +86,10 @@ class Repeats:
             mine = self._highest.get(source, -1)
             if highest > mine:
                 self._highest[source] = highest
-                self._seen[source] = set()
+                self._seen[source] = {}
             if highest >= mine:
-                self._seen[source] |= other._seen[source]
+                for group, clients in other._seen[source].items():
+                    self._seen[source].setdefault(group, set()).update(clients)
 
     def to_json(self) -> str:
         """The state as text: {"marks": {source partition: offset}, "seen": {client: {source partition: [group]}}}.
@@ -88,11 +97,14 @@ class Repeats:
         The group is empty for non-shared filters. Equal states give equal text.
         """
         seen: dict[str, dict[str, list[str]]] = {}
-        for source, pairs in sorted(self._seen.items()):
-            for client_id, group in sorted(pairs):
-                seen.setdefault(client_id, {}).setdefault(str(source), []).append(group)
+        for source, groups in sorted(self._seen.items()):
+            name = str(source)
+            for group, clients in sorted(groups.items()):
+                earlier = {client_id: seen[client_id] for client_id in seen.keys() & clients}
+                seen |= dict.fromkeys(sorted(clients), {name: [group]})  # noqa: RUF024 - lines are never changed
+                seen |= {one: line | {name: [*line.get(name, ()), group]} for one, line in earlier.items()}
         marks = {str(source): offset for source, offset in sorted(self._highest.items())}
-        return _dumps({"marks": marks, "seen": dict(sorted(seen.items()))})
+        return json_text.encode({"marks": marks, "seen": dict(sorted(seen.items()))}).decode()
 
     @classmethod
     def from_json(cls, text: str) -> Repeats:
@@ -103,14 +115,26 @@ class Repeats:
         """
         found = cls()
         try:
-            state = json_text.load(text.encode())
-            for source, offset in state["marks"].items():
+            marks, lines = split_repeats(text)
+            for source, offset in json_text.load(marks.encode()).items():
                 found._highest[int(source)] = int(offset)
-                found._seen[int(source)] = set()
-            for client_id, sources in state["seen"].items():
-                for source, filters in sources.items():
-                    found._seen[int(source)].update((client_id, _group_of(str(name))) for name in filters)
-        except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError):
+                found._seen[int(source)] = {}
+            by_line = defaultdict[str, list[str]](list)  # a broadcast's recipients have the same
+            for client_id, line in lines.items():
+                by_line[line].append(client_id)
+            for line, clients in by_line.items():
+                for source, filters in json_text.load(line.encode()).items():
+                    for name in filters:
+                        found._seen[int(source)].setdefault(_group_of(str(name)), set()).update(clients)
+        except (
+            msgspec.DecodeError,
+            ValueError,
+            KeyError,
+            TypeError,
+            AttributeError,
+            OverflowError,
+            RecursionError,
+        ):
             raise RecordError("the deduplication state is not JSON with marks and seen") from None
         return found
 
@@ -143,10 +167,6 @@ def join_repeats(marks: str, seen: Mapping[str, str]) -> str:
     """The inverse of `split_repeats`, for the clients in `seen`."""
     lines = ",".join(f"{encode_basestring(client_id)}:{seen[client_id]}" for client_id in sorted(seen))
     return f'{{"marks":{marks},"seen":{{{lines}}}}}'
-
-
-def _dumps(value: Mapping[str, object]) -> str:
-    return json_text.dump(value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -280,6 +300,8 @@ class PartitionBatch:
     """The store's position after the batch."""
     clients: Mapping[str, ClientChanges]
     """Changes by client id; clients without any are left out."""
+    smallest_body: int | None = None
+    """The store shares payloads and headers from this size on; None if the cluster writes format 1."""
 
     @property
     def begins(self) -> int | None:
@@ -291,10 +313,12 @@ class PartitionBatch:
 
         A broadcast leaves an entry for each recipient, which later batches must not pay for.
         """
-        marks, seen = split_repeats(self.position.repeats)
-        before = split_repeats(self.expected.repeats)[1] if self.expected else {}
-        changed = {client_id: line for client_id, line in seen.items() if before.pop(client_id, None) != line}
-        return marks, changed, list(before)
+        state = _SPLIT_REPEATS.decode(self.position.repeats)
+        before = _SPLIT_REPEATS.decode(self.expected.repeats).seen if self.expected else {}
+        changed = {
+            one: str(line, "utf-8") for one, line in state.seen.items() if before.pop(one, None) != line
+        }
+        return str(state.marks, "utf-8"), changed, list(before)
 
 
 class PartitionFold:
@@ -303,12 +327,13 @@ class PartitionFold:
     A message that is acknowledged within the range never appears in the batch.
     """
 
-    def __init__(self, start: Position | None) -> None:
+    def __init__(self, start: Position | None, repeats: Repeats | None = None) -> None:
+        """`repeats` is that of the fold that has ended at `start`, which saves parsing it."""
         self.start = start
         """The store's position; None for a new partition."""
         self.next_offset = start.next_offset if start else 0
         """Everything before this offset is folded."""
-        self.repeats = Repeats.from_json(start.repeats) if start else Repeats()
+        self.repeats = repeats or (Repeats.from_json(start.repeats) if start else Repeats())
         """The deduplication state at `next_offset`."""
         self.clients: dict[str, ClientChanges] = {}
         """Changes so far."""
@@ -317,9 +342,16 @@ class PartitionFold:
 
     def take(self, record: Message | Event) -> None:
         """Fold the next record. Records before `next_offset` are skipped."""
-        if record.offset < self.next_offset:
-            return
-        self.next_offset = record.offset + 1
+        self.take_all((record,))
+
+    def take_all(self, records: Sequence[Message | Event]) -> None:
+        """The same for all clients of one record."""
+        if records and records[0].offset >= self.next_offset:
+            self.next_offset = records[0].offset + 1
+            for record in records:
+                self._take(record)
+
+    def _take(self, record: Message | Event) -> None:
         if isinstance(record, Message):
             if self.repeats.is_repeat(
                 record.source_partition, record.source_offset, record.client_id, record.filter
@@ -342,10 +374,12 @@ class PartitionFold:
         """Advance past malformed records or a gap in the log."""
         self.next_offset = max(self.next_offset, next_offset)
 
-    def batch(self) -> PartitionBatch:
+    def batch(self, smallest_body: int | None = None) -> PartitionBatch:
         """The result. Do not use the fold afterwards."""
         changed = {client_id: changes for client_id, changes in self.clients.items() if changes}
-        return PartitionBatch(self.start, Position(self.next_offset, self.repeats.to_json()), changed)
+        return PartitionBatch(
+            self.start, Position(self.next_offset, self.repeats.to_json()), changed, smallest_body
+        )
 
     def _of(self, client_id: str) -> ClientChanges:
         changes = self.clients.get(client_id)

@@ -4,20 +4,25 @@ Key = client id (UTF-8), so a client's records are ordered in one partition. A m
 (contracts/routed_record.py). An event comes from a gateway, a session owner or a forwarder. Its first header is
 `event`, and its value is a JSON array of offsets in the same partition.
 
+A *list record* stands for one record of each client in its key: NUL, the ids joined by NUL, NUL, and a number that
+makes the key hash to their partition. They all get its message; an acknowledgement has an array of offsets for each.
+
 A message is identified by its offset. The packet id derives from it, so every gateway resends with the same id.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Annotated
 
 import msgspec
-from msgspec.structs import force_setattr
+from msgspec.structs import force_setattr, replace
 
 from contracts.routed_record import decode_route
+from contracts.shared_payloads import SMALLEST_PAYLOAD, digest_of, interned
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 
@@ -26,14 +31,19 @@ EVENT = "event"
 
 MESSAGE_BYTES = 1_000
 """About the memory of a decoded message's objects, without their content."""
+RECIPIENT_BYTES = 300
+"""The same for each further recipient of a list record."""
+LIST_SEPARATOR = b"\0"
 
 _UNCOUNTED = b"uncounted"
 _USUAL_HEADERS = 8  # of a routed message without MQTT 5 properties
+_OFFSET_BYTES = 40
 _HEADER_BYTES = 150  # of Python objects
 _encode = msgspec.msgpack.encode  # measures headers faster than a loop over them
 _PACKET_IDS = 65_535
 _HIGHEST_OFFSET = (1 << 63) - 1
-_OFFSETS = msgspec.json.Decoder(tuple[Annotated[int, msgspec.Meta(ge=0, le=_HIGHEST_OFFSET)], ...])
+_Offsets = tuple[Annotated[int, msgspec.Meta(ge=0, le=_HIGHEST_OFFSET)], ...]
+_OFFSETS, _LISTED_OFFSETS = msgspec.json.Decoder(_Offsets), msgspec.json.Decoder(list[_Offsets])
 
 
 class EventKind(StrEnum):
@@ -58,7 +68,7 @@ ACKNOWLEDGEMENTS = (EventKind.ACKED, EventKind.RECEIVED)
 """The events whose messages need no further PUBLISH."""
 
 
-class Message(msgspec.Struct, frozen=True):
+class Message(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """A message for one persistent client and one matching filter. Pages carry it as a map of these fields."""
 
     offset: int
@@ -81,6 +91,10 @@ class Message(msgspec.Struct, frozen=True):
     """The record's timestamp; read only for an integration."""
     memory_bytes: int = 0
     """About its whole memory, in which an edge and its forwarder count credit. Measured unless a page states it."""
+    is_listed: bool = False
+    """Whether it is from a list record. Its other recipients' messages then have the same `headers` object."""
+    digest: bytes = b""
+    """Of a large payload that other messages have too, usually as the same object."""
 
     def __post_init__(self) -> None:
         if not self.memory_bytes:
@@ -111,6 +125,14 @@ class Event:
     """Whether the sink counts what a `cleared` discards."""
 
 
+def memory_of(records: Sequence[Message | Event]) -> int:
+    """About the memory of one decoded record, for one or more of its clients."""
+    if isinstance(first := records[0], Message):
+        return first.memory_bytes + RECIPIENT_BYTES * (len(records) - 1)
+    offsets = sum(len(one.offsets) for one in records if isinstance(one, Event))
+    return RECIPIENT_BYTES * len(records) + _OFFSET_BYTES * offsets
+
+
 def packet_id(offset: int) -> int:
     """The packet id, 1 to 65,535, under which the message at an offset is sent; the same on every gateway.
 
@@ -122,6 +144,16 @@ def packet_id(offset: int) -> int:
 def encode_key(client_id: str) -> bytes:
     """The key of all of a client's records."""
     return client_id.encode()
+
+
+def encode_list_key(keys: Iterable[bytes], salt: int) -> bytes:
+    """The key of a list record for the clients with these keys."""
+    return LIST_SEPARATOR.join((b"", *keys, b"%d" % salt))
+
+
+def clients_of(target: str) -> list[str]:
+    """The client ids in a key or a route's target, which may be a list."""
+    return (target.startswith("\0") and target.split("\0")[1:-1]) or [target]
 
 
 def encode_event(
@@ -140,7 +172,7 @@ def encode_event(
 def decode(
     offset: int, key: bytes | None, value: bytes | None, headers: Sequence[tuple[str, bytes | None]] | None
 ) -> Message | Event:
-    """Decode the record at an offset.
+    """Decode one client's record at an offset. Readers of the log use `decode_all`.
 
     A record that ends with the routed headers is always a message, so a publisher cannot forge an event by adding an
     `event` header.
@@ -166,6 +198,49 @@ def decode(
         value or b"",
         headers or (),
     )
+
+
+def decode_all(
+    offset: int,
+    key: bytes | None,
+    value: bytes | None,
+    headers: Sequence[tuple[str, bytes | None]] | None,
+    wanted: Container[str] | None = None,
+) -> Sequence[Message | Event]:
+    """Decode the record at an offset, for each of its clients. Raises as `decode` does.
+
+    With `wanted`, other clients of a list may be left out. A message keeps its first, which deduplication has to see.
+    """
+    if not key or key[0]:
+        return (decode(offset, key, value, headers),)
+    clients = h.text("key", key).split("\0")[1:-1]
+    if not clients or not all(clients):
+        raise RecordError("the key of a record of the persisted log is not a list of client ids")
+    is_event = bool(headers and headers[-1][0] != h.FILTER)
+    first = decode(offset, encode_key(clients[0]), b"[]" if is_event else value, headers)
+    if isinstance(first, Event):
+        return [
+            Event(offset, client_id, first.kind, offsets)
+            for client_id, offsets in zip(
+                clients, _listed_offsets(first.kind, value, len(clients)), strict=True
+            )
+            if wanted is None or client_id in wanted
+        ]
+    digest = digest_of(first.value) if len(first.value) >= SMALLEST_PAYLOAD else b""
+    first = replace(with_digest(first, digest), is_listed=True)
+    return [first, *(replace(first, client_id=one) for one in clients[1:] if wanted is None or one in wanted)]
+
+
+def with_digest(message: Message, digest: bytes) -> Message:
+    """A message that shares its payload with others of that digest; unchanged if that is empty."""
+    return replace(message, value=interned(digest, message.value), digest=digest) if digest else message
+
+
+def _listed_offsets(kind: EventKind, value: bytes | None, count: int) -> list[tuple[int, ...]]:
+    with suppress(msgspec.DecodeError, ValueError):
+        if kind in ACKNOWLEDGEMENTS and len(found := _LISTED_OFFSETS.decode(value or b"")) == count:
+            return found
+    raise RecordError(f"an {EVENT} for a list is not an acknowledgement with offsets for each client")
 
 
 def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes | None) -> Event:

@@ -13,6 +13,7 @@ from itertools import zip_longest
 from json.encoder import encode_basestring
 
 from contracts import json_text
+from contracts.persisted_record import clients_of
 from contracts.routed_record import ROUTED_HEADERS
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -217,7 +218,7 @@ def _levels(qos: bytes | None, protocol: bytes | None) -> tuple[int, int]:
 
 
 def decode_routes(header: bytes | None) -> tuple[RouteHit, ...]:
-    """Read a `routes` header; () where there is none.
+    """Read a `routes` header, with a route for each client of a list; () where there is none.
 
     Raises:
         RecordError: It is not JSON of `ROUTES_DDL`.
@@ -226,7 +227,9 @@ def decode_routes(header: bytes | None) -> tuple[RouteHit, ...]:
         return ()
     try:
         return tuple(
-            RouteHit(str(row["filter"]), str(row["node"]), str(row["kind"])) for row in json_text.load(header)
+            RouteHit(str(row["filter"]), node, str(row["kind"]))
+            for row in json_text.load(header)
+            for node in clients_of(str(row["node"]))
         )
     except (ValueError, KeyError, TypeError, RecursionError):
         raise RecordError(f"header {h.ROUTES} is not a JSON array of {{filter, kind, node}}") from None

@@ -187,6 +187,8 @@ class GatewayState:
     admission: AdmissionState | None = None
     """Null from a coordinator or an older release."""
     most_dropped: tuple[ClientDrops, ...] = ()
+    record_format: int = 1
+    """The newest that it knows (`contracts.record_format`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -239,6 +241,8 @@ class RouterState:
     dropped_per_s: float = 0.0
     failures_in_a_row: int = 0
     """Of its query or its process, since a marker last came through."""
+    record_format: int = 1
+    """The newest that it knows (`contracts.record_format`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -264,6 +268,8 @@ class SinkState:
     failures_in_a_row: int = 0
     """Of its query or its process, since it last completed a batch."""
     most_dropped: tuple[ClientDrops, ...] = ()
+    record_format: int = 1
+    """The newest that it knows (`contracts.record_format`)."""
 
 
 @dataclass(frozen=True, slots=True)

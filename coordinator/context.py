@@ -7,12 +7,15 @@ from collections.abc import Callable, Mapping
 
 from contracts.kafka_topics import parse_topic_properties
 from contracts.ordering import TopicPartitioner
+from contracts.record_format import sharing_in
 from contracts.record_sizes import RECORD_LIMIT, packet_limit
 from coordinator.config import CoordinatorConfig
 from coordinator.logs import Logs
 from coordinator.services import Services
 from kafkaio.appender import Appender
 from kafkaio.destinations import Destinations
+from kafkaio.format_watch import FormatWatch
+from kafkaio.recipient_lists import RecipientLists
 from kafkaio.settings_log import SettingsLog
 from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
 from kafkaio.topic_cache import TopicCache
@@ -41,6 +44,7 @@ class CoordinatorContext:
         self.partitions = partitions
         """Partition counts by Kafka topic."""
         self.settings_log = SettingsLog(self.kafka, self.topics).read()
+        self.format = FormatWatch(self.kafka, self.topics, sharing_in(self.settings_log.settings))
         self.partitioner = TopicPartitioner(self.settings_log.rules, partitions[self.topics.publishes])
         limits = topic_setting(self.kafka, [self.topics.publishes], RECORD_LIMIT)
         self.max_packet_size = packet_limit(int(limits.get(self.topics.publishes, 0)))
@@ -61,7 +65,8 @@ class CoordinatorContext:
         """For every log but those of messages."""
         self.topic_cache = TopicCache(self.kafka)
         self.destinations = Destinations(self.kafka, self.topic_cache)
-        self.logs = Logs(self.topics, partitions[self.topics.subscriptions], self.appender)
+        self.lists = RecipientLists(partitions[self.topics.persisted], self.format.sharing)
+        self.logs = Logs(self.topics, partitions[self.topics.subscriptions], self.appender, self.lists)
         self.services = Services()
 
     def unacknowledged(self) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
@@ -13,6 +14,7 @@ from contracts.link.port import BEST_EFFORT, Done, Log, Result
 from contracts.ordering import BY_RECORD_KEY
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.appender import Appender
+from kafkaio.recipient_lists import NO_LISTS, Acknowledgement, RecipientLists
 from kafkaio.records import position_of
 
 logger = logging.getLogger(__name__)
@@ -21,7 +23,15 @@ logger = logging.getLogger(__name__)
 class Logs:
     """The destinations of `Link.append`."""
 
-    def __init__(self, topics: KafkaTopics, subscription_partitions: int, appender: Appender) -> None:
+    def __init__(
+        self,
+        topics: KafkaTopics,
+        subscription_partitions: int,
+        appender: Appender,
+        lists: RecipientLists = NO_LISTS,
+    ) -> None:
+        self._lists = lists
+        self._acknowledgements: list[tuple[Acknowledgement, Done | None]] = []
         self._subscription_partitions = subscription_partitions
         self._appender = appender
         self._topics = {
@@ -52,12 +62,29 @@ class Logs:
         done: Done | None = None,
     ) -> None:
         """See `Link.append`. A rejection is logged."""
+        if log is Log.ACKNOWLEDGEMENTS:
+            if not self._acknowledgements:
+                asyncio.get_running_loop().call_soon(self._append_acknowledgements)
+            self._acknowledgements.append((Acknowledgement(key, value or b"", headers), done))
+            return
         topic, partition = self.destination(log, key)
         if log in BEST_EFFORT:
             with suppress(BufferError, KafkaException):
                 self._appender.append(topic, value, key, list(headers), partial(report, None), partition)
         else:
             self._appender.enqueue(topic, value, key, list(headers), partial(report, done), partition)
+
+    def _append_acknowledgements(self) -> None:
+        waiting, self._acknowledgements = self._acknowledgements, []
+        topic = self._topics[Log.ACKNOWLEDGEMENTS]
+        for (key, value, headers), indexes in self._lists.merge([record for record, _ in waiting]):
+            done = partial(_call_each, [waiting[index][1] for index in indexes])
+            self._appender.enqueue(topic, value, key, list(headers), partial(report, done), BY_RECORD_KEY)
+
+
+def _call_each(callbacks: Sequence[Done | None], result: Result) -> None:
+    for done in filter(None, callbacks):
+        done(result)
 
 
 def report(done: Done | None, error: KafkaError | None, message: Message) -> None:

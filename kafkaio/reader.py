@@ -8,7 +8,7 @@ import logging
 import queue
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from enum import Enum
 from typing import Any
@@ -26,6 +26,7 @@ log = logging.getLogger(__name__)
 
 _POLL = 0.05  # seconds that a change or a stop may wait; an empty poll costs about 20 µs
 _FIRST_FETCH, _LONGEST_FIRST_FETCH = 10.0, 300.0  # seconds for an added partition's first answer
+_SLICE = 0.03  # seconds of a generator before others run; enough for a whole batch of ordinary records
 _FEW_TOPICS = 8  # more are left to librdkafka, which looks them up in one request
 
 
@@ -54,7 +55,7 @@ class LogReader:
         self,
         kafka: Kafka,
         name: str,
-        take: Callable[[Batch], None],
+        take: Callable[[Batch], Iterator[None] | None],
         *,
         loop: asyncio.AbstractEventLoop | None = None,
         with_ends: bool = False,
@@ -66,7 +67,7 @@ class LogReader:
         Args:
             kafka: The cluster.
             name: For the thread and the log.
-            take: Receives each batch.
+            take: Receives each batch. With `loop`, it may be a generator that yields where others may run.
             loop: The event loop that calls `take`; by default the reader's thread does. A busy loop holds the reader
                 back, so at most two batches are in memory.
             with_ends: Whether batches report the ends of partitions, which `Batch.positions` needs.
@@ -153,7 +154,7 @@ class LogReader:
                 continue
             self._taken.acquire()
             if not self._stopping.is_set():
-                self._loop.call_soon_threadsafe(self._deliver, batch)
+                self._loop.call_soon_threadsafe(self._deliver, self._steps(batch))
 
     def _is_stuck(self, consumer: Consumer, watch: ConnectionWatch) -> bool:
         oldest = next(iter(self._unanswered), None)
@@ -168,15 +169,20 @@ class LogReader:
         positions = consumer.position([TopicPartition(*one) for one in self._starts])
         self._starts |= {(one.topic, one.partition): one.offset for one in positions if one.offset >= 0}
 
-    def _deliver(self, batch: Batch) -> None:
+    def _steps(self, batch: Batch) -> Iterator[None]:
+        yield from self._take(batch) or ()
+
+    def _deliver(self, steps: Iterator[None]) -> None:
+        deadline = time.monotonic() + _SLICE
         try:
-            if not self._stopping.is_set():
-                self._take(batch)
+            for _ in () if self._stopping.is_set() else steps:
+                if time.monotonic() > deadline:
+                    asyncio.get_running_loop().call_soon(self._deliver, steps)
+                    return
         except Exception as error:
             self.failure = error
             self._stopping.set()
-        finally:
-            self._taken.release()
+        self._taken.release()
 
     def _apply_changes(self, consumer: Consumer) -> None:
         if self._changes.empty():

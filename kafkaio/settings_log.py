@@ -82,6 +82,19 @@ class SettingsLog:
                 found.append(state_record.decode(key, value))
         return found
 
+    def reports_under(self, key: bytes) -> list[ComponentState]:
+        """As of the last `read`, the last report of each process that has recently used a key."""
+        found = {}
+        try:
+            for record in RangeReader(self.kafka).records(self.topics.states, 0, 0, self._next_offset):
+                if record.key() == key:
+                    with suppress(RecordError):
+                        state = state_record.decode(key, record.value())
+                        found[state.started_at_ms] = state
+        except KafkaException as error:
+            raise self._failure("Read", error.args[0]) from None
+        return list(found.values())
+
     def propose(self, proposals: Iterable[RecordedSetting | OrderingRules]) -> None:
         """Append records durably. A concurrent writer's may precede them: `read` tells which count."""
         records = [one.encode() for one in proposals]

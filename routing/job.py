@@ -26,6 +26,7 @@ from configuration.arguments import parse_configured
 from contracts.kafka_topics import KafkaTopics, validate_node
 from kafkaio import Kafka
 from kafkaio.arguments import add_kafka_options, parsed_kafka
+from kafkaio.format_watch import FormatWatch
 from routing.access import check_router_access
 from routing.connection_options import connection_options
 from routing.errors import HooksError, RoutingError
@@ -312,7 +313,9 @@ def _read_routes(
 ) -> DataFrame:
     has_one_batch = settings.rollover_seconds is not None and not plan.has_backlog
     if has_one_batch and plan.has_small_table:
-        table = read_table(settings.kafka, settings.topics, settings.snapshot_dir, plan.shapes, skipped)
+        table = read_table(
+            settings.kafka, settings.topics, settings.snapshot_dir, plan.shapes, skipped, plan.sharing
+        )
         return spark.createDataFrame(table)
     register_sources(spark)
     return (
@@ -323,6 +326,7 @@ def _read_routes(
         .option("snapshot_dir", str(settings.snapshot_dir))
         .option("shapes", join_shapes(plan.shapes))
         .option("skipped", " ".join(skipped))
+        .option("lists", plan.sharing.text if plan.sharing else "")
         .load()
     )
 
@@ -334,7 +338,9 @@ def _keep(plan: QueryPlan, settings: Settings, drop_log: ReportLog) -> Keep:
     return reported_to(topic) if can_drop and (topic := drop_log.prepare()) else uncounted
 
 
-def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None) -> Supervisor:
+def _supervisor(
+    spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None, format: FormatWatch
+) -> Supervisor:
     def is_alive() -> bool:
         if not jvm.is_alive():
             supervisor.stop()  # an idle standby would not notice
@@ -362,6 +368,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         keep_warm=lambda plan: rehearse(spark, settings, plan),
         hooks=hooks,
         drop_log=drop_log,
+        sharing=format.sharing,
         stats=RouterStats(heap_mib=jvm.heap_mib()),
         check_spark=Requirements(jvm, source.topic, source.partitions, settings.real_time_queries).check,
     )
@@ -388,6 +395,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except KafkaIOError as error:
         _write_line(sys.stderr, f"The router has not started: {error}")
         return 1
+    format = FormatWatch(settings.kafka, settings.topics)
+    format.start()  # it has the answer before Spark has started
     spark = SparkSession.builder.appName("sluicemq-router").config(map=_SPARK_SETTINGS).getOrCreate()
     # Each `select` looks this class up by its short name, which otherwise searches all jars a dozen times.
     java_import(spark._jvm, "org.apache.spark.api.python.PythonUtils")
@@ -399,7 +408,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         spark.stop()
         return 1
     jvm = Jvm(spark)
-    supervisor = _supervisor(spark, jvm, settings, hooks)
+    supervisor = _supervisor(spark, jvm, settings, hooks, format)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: supervisor.stop())
     try:
@@ -425,6 +434,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         return 1
     finally:
+        format.stop()
         with contextlib.suppress(*JVM_ERRORS):
             spark.stop()
     return 0

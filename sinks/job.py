@@ -22,7 +22,7 @@ from sinks.command_line import check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.persisted.destination import PersistedDestination
-from sinks.persisted.records import COLUMNS
+from sinks.persisted.records import COLUMNS, FETCH_BYTES
 from sinks.persisted.store import StoreSettings
 from sinks.running import PYTHON_WORKERS, STARTED, Sink, Source, run_sink, start_triggered
 from sinks.store_agreement import StoreAgreement
@@ -37,8 +37,6 @@ DEFAULT_INTERVAL_MS = 5_000
 """Longer is cheaper: a message acknowledged within its batch is never stored, and each batch costs Spark a quarter
 second of CPU. Delivery does not wait for the sink, but a coordinator must read the unstored log tail at each reconnect.
 """
-_FETCH_BYTES = 256 << 10
-"""Decoded, a fetch of small messages is five times as large. A larger one outlives the young generation."""
 
 DEFAULT_TOPICS = KafkaTopics()
 
@@ -93,7 +91,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
 def start_query(spark: SparkSession, settings: Settings, writer: Writer, checkpoint: str) -> StreamingQuery:
     """Start a query from the store's positions."""
     topic = settings.topics.persisted
-    records = stream_log(spark, settings.kafka, topic, writer.known, fetch_bytes=_FETCH_BYTES)
+    records = stream_log(spark, settings.kafka, topic, writer.known, fetch_bytes=FETCH_BYTES)
     stream = records.select(*COLUMNS).writeStream.foreachBatch(writer)
     return start_triggered(stream, settings.trigger, settings.interval_ms, checkpoint)
 

@@ -78,11 +78,31 @@ def stream_log(
         fetch_bytes: How much to fetch of a partition at a time; a larger record is still read.
         fail_on_loss: Whether records that Kafka has deleted end the query, so that the caller can report them.
     """
+    options = _options(bootstrap, topic, positions, fetch_bytes, fail_on_loss)
+    return (
+        spark.readStream.format("kafka")
+        .options(**options, maxOffsetsPerTrigger=str(offsets_per_batch))
+        .load()
+    )
+
+
+def read_log(
+    spark: SparkSession, bootstrap: Kafka, topic: str, positions: Mapping[int, int | None], fetch_bytes: int
+) -> DataFrame:
+    """As `stream_log`, but one batch up to the log's end."""
+    return (
+        spark.read.format("kafka").options(**_options(bootstrap, topic, positions, fetch_bytes, False)).load()
+    )
+
+
+def _options(
+    bootstrap: Kafka, topic: str, positions: Mapping[int, int | None], fetch_bytes: int, fail_on_loss: bool
+) -> dict[str, str]:
     begins = {
         partition: _EARLIEST if next_offset is None else next_offset
         for partition, next_offset in positions.items()
     }
-    options = {
+    return {
         **spark_options(bootstrap),
         **reading_options(bootstrap),
         "subscribe": topic,
@@ -96,6 +116,4 @@ def stream_log(
         "kafka.allow.auto.create.topics": "false",
         "kafka.max.poll.records": str(_POLL_RECORDS),
         "kafka.max.partition.fetch.bytes": str(fetch_bytes),
-        "maxOffsetsPerTrigger": str(offsets_per_batch),
     }
-    return spark.readStream.format("kafka").options(**options).load()

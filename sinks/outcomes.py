@@ -21,6 +21,8 @@ class WriteFailure(StrEnum):
     """Another sink has written meanwhile: try again."""
     POSITION_LOST = "position lost"
     """The stored position moved back: restart the query from there."""
+    TOO_EARLY = "too early"
+    """A broadcast's acknowledgements may still come: wait, and read further."""
 
 
 @dataclass(slots=True)

@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import lru_cache
 
 from contracts import state_record
+from contracts.record_format import NEWEST_FORMAT
 from contracts.state_record import POSITION_CHECK, FailingCheck, SinkState
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka
@@ -39,7 +40,15 @@ class StatusReporter:
 
     def __init__(self, kafka: Kafka, topic: str, name: str) -> None:
         self._round_trip = round_trip(kafka)
-        self._state = SinkState(name, 0, INTERVAL_SECONDS, epoch_ms(), "starting", installed_version())
+        self._state = SinkState(
+            name,
+            0,
+            INTERVAL_SECONDS,
+            epoch_ms(),
+            "starting",
+            installed_version(),
+            record_format=NEWEST_FORMAT,
+        )
         self._sink: Watched | None = None
         self._health = Health()
         self._drops = Growth()

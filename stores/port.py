@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from contracts.overflow import Overflow
@@ -66,6 +66,8 @@ class StoredMessage:
     """The payload."""
     headers_text: str
     """All headers of the record, as `stores.stored_headers` writes them."""
+    digest: bytes = field(default=b"", compare=False)
+    """Of the payload, if other messages share it."""
 
     @property
     def headers(self) -> list[tuple[str, bytes | None]]:
@@ -178,6 +180,13 @@ class Store(Protocol):
         """Delete the messages that are `cleared` or `deleted` further on in the log; the position does not move.
 
         Works on a full store. Readers get the same backlog, since they apply the rest of the log themselves.
+        """
+        ...
+
+    def sweep(self, partition: int) -> None:
+        """Delete bodies (`stores.bodies`) that no message uses any more. If there are many, each call checks some.
+
+        Works on a full store. `release` and `drop_expired` check all of them.
         """
         ...
 

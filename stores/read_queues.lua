@@ -6,8 +6,8 @@
 --       the first offset, the time before which a message is past its TTL (ms);
 --       then for each client: its id, and what marks a shared message's headers ('-' for nothing).
 -- Returns: the position's fields, commands issued, and for each client: its line of seen, its received marks, its
---          overflow's fields, its whole messages (offset, headers, value, offset, ...), the offsets of the others,
---          those of them that are shared, and whether that was all (1 or 0).
+--          overflow's fields, its whole messages (offset, headers, value, bodies, offset, ...), the offsets of the
+--          others, those of them that are shared, and whether that was all (1 or 0).
 
 local room, work, overhead = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3])
 local start, since = ARGV[4], tonumber(ARGV[5])
@@ -28,16 +28,18 @@ local function read(messages, shared_marker)
         return whole, unread, shared, 0
       end
       local offset, fields = string.sub(entry[1], 1, -3), entry[2] -- an id ends in "-1"
-      local at, headers, value = tonumber(fields[2]), fields[4], fields[6]
+      local at, headers, value, bodies = tonumber(fields[2]), fields[4], fields[6], fields[8] or ''
       size, from = overhead + #headers + #value, offset .. '-2'
       if at >= since then
-        work = work - size
-        if #unread == 0 and size <= room then
-          room = room - size
+        local whole_size = size + (tonumber(string.match(bodies, '^%d+')) or 0)
+        if #unread == 0 and whole_size <= room then
+          room, work = room - whole_size, work - whole_size
           table.insert(whole, offset)
           table.insert(whole, headers)
           table.insert(whole, value)
+          table.insert(whole, bodies)
         else
+          work = work - size
           table.insert(unread, offset)
           if shared_marker ~= '-' and string.find(headers, shared_marker, 1, true) then
             table.insert(shared, offset)

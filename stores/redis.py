@@ -13,7 +13,6 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
 from importlib.resources import files
 from itertools import islice
 from threading import Lock
@@ -27,8 +26,9 @@ from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, split_repeats
 from contracts.persisted_record import MESSAGE_BYTES
 from stores import redis_client, stored_headers
+from stores.bodies import Entries
 from stores.errors import StalePositionError, StoreFullError, StoreUnavailableError
-from stores.expiry import SOON_MS, expires_at_ms, stored_expires_at_ms
+from stores.expiry import SOON_MS, stored_expires_at_ms
 from stores.port import (
     DEFAULT_LIMITS,
     PAGE_BYTES,
@@ -44,10 +44,12 @@ from stores.redis_replies import (
     OVERFLOW_FIELDS,
     POSITION_FIELDS,
     QueueListing,
+    bodies_field,
     decode_overflow,
     decode_position,
 )
 from stores.redis_requirements import unmet_requirement
+from stores.redis_sweep import Sweeper
 from telemetry.drop_ranking import DropRanking
 
 _WRITE = (files("stores") / "write_batch.lua").read_text()
@@ -90,6 +92,7 @@ class RedisStore(Store):
         self._emptied: Counter[int] = Counter()
         """By partition, the lines of `seen` that it has emptied since it last replaced that hash."""
         self._lock = Lock()
+        self._sweeper = Sweeper(client, self._key)
 
     @property
     def operations(self) -> int:
@@ -158,6 +161,12 @@ class RedisStore(Store):
         if keys:
             with self._translating_errors():
                 self._issued(self._client.eval(_RELEASE, len(keys), *keys, *arguments))
+                self._sweeper.sweep_all(partition, all_holders=False)
+
+    @override
+    def sweep(self, partition: int) -> None:
+        with self._translating_errors():
+            self._sweeper.sweep_some(partition)
 
     @override
     def misconfiguration(self) -> str | None:
@@ -187,8 +196,11 @@ class RedisStore(Store):
     def page(
         self, partition: int, client_id: str, start: int, max_bytes: int = PAGE_BYTES
     ) -> list[StoredMessage]:
-        [listing] = self._list(partition, [client_id], start, sys.maxsize, max_bytes)
-        return listing.messages
+        while True:
+            [listing] = self._list(partition, [client_id], start, sys.maxsize, max_bytes)
+            if listing.messages or not listing.entries:
+                return listing.messages
+            start = min(listing.entries) + 1  # its body is gone
 
     def _list(
         self, partition: int, client_ids: Sequence[str], start: int, whole_bytes: int, listed_bytes: int = 0
@@ -203,7 +215,17 @@ class RedisStore(Store):
         with self._translating_errors():
             position, commands, replies = self._client.eval(_READ_QUEUES, len(keys), *keys, *arguments)
         self._issued(commands)
-        return [QueueListing(name, position, reply) for name, reply in zip(client_ids, replies, strict=True)]
+        listings = [
+            QueueListing(name, position, reply) for name, reply in zip(client_ids, replies, strict=True)
+        ]
+        digests = {digest for one in listings for entry in one.entries.values() for digest in entry.digests}
+        reads = [("HGET", self._key(partition, "body", one), "content") for one in digests]
+        bodies = {
+            one: body for one, body in zip(digests, self._read(*reads) if reads else (), strict=True) if body
+        }
+        for listing in listings:
+            listing.resolve(bodies)
+        return listings
 
     @override
     def overflows(self, partition: int) -> dict[str, Overflow]:
@@ -234,6 +256,8 @@ class RedisStore(Store):
                 self._issued(commands)
                 gone += dropped
                 self.drops.add(key.split(b":", 3)[3].decode(errors="replace"), "ttl", dropped)
+            for key in self._scan("bodies"):
+                self._sweeper.sweep_all(int(key.split(b":")[1].strip(b"{p}")), all_holders=True)
         return gone
 
     @override
@@ -260,7 +284,9 @@ class RedisStore(Store):
     def _write(self, partition: int, batch: PartitionBatch, unfinished: bytes) -> Any:
         """Run write_batch.lua for the batch's clients and those that a failed write has left `unfinished` (JSON)."""
         clients = {**dict.fromkeys(json.loads(unfinished or "[]"), ClientChanges()), **batch.clients}
-        keys = [self._key(partition, name) for name in ("position", "seen", "nothing", "overflowing")]
+        keys = [
+            self._key(partition, name) for name in ("position", "seen", "nothing", "overflowing", "bodies")
+        ]
         marks, seen, unseen = batch.repeats_changes()
         # The documented ACL lacks HDEL, so a line is emptied, and the hash is replaced now and then.
         seen |= dict.fromkeys(unseen, EMPTY_LINE)
@@ -275,10 +301,15 @@ class RedisStore(Store):
         arguments += [unfinished, json.dumps(list(clients))]
         arguments += [now, _KEY_SECONDS * 1000, self._limits.messages, now + SOON_MS]
         arguments.append(int(any(changes.added for changes in clients.values())))
-        for client_id, changes in clients.items():
+        entries = Entries(batch)
+        of_clients = [one for name, changes in clients.items() for one in _arguments(name, changes, entries)]
+        arguments.append(len(entries.bodies))
+        for digest, content in entries.bodies.items():
+            keys += self._key(partition, "body", digest), self._key(partition, "holders", digest)
+            arguments += digest, content
+        for client_id in clients:
             keys += *self._client_keys(partition, client_id), self._key(partition, "overflow", client_id)
-            arguments += _arguments(client_id, changes)
-        arguments.append(int(replaces_seen))
+        arguments += *of_clients, int(replaces_seen)
         for line in seen.items():
             arguments += line
         return self._client.eval(_WRITE, len(keys), *keys, *arguments)
@@ -361,16 +392,12 @@ def _deletions(changes: ClientChanges) -> list[Any]:
     return [_NONE if changes.cleared is None else changes.cleared, len(changes.deleted), *changes.deleted]
 
 
-def _arguments(client_id: str, changes: ClientChanges) -> list[Any]:
+def _arguments(client_id: str, changes: ClientChanges, entries: Entries) -> list[Any]:
     arguments: list[Any] = [client_id, stored_headers.shared_marker(client_id) or _NONE]
     arguments += *changes.settlement.dropped, *changes.settlement.loaded, changes.settlement.released
     arguments += changes.trim_below, int(changes.counts_cleared), *_deletions(changes)
     arguments += len(changes.received), *changes.received, len(changes.added)
     for offset, message in changes.added.items():
-        arguments += offset, *_expiry_and_headers(tuple(message.headers)), message.value
+        entry, expires_at = entries.of(message)
+        arguments += offset, expires_at or _NONE, entry.headers, entry.value, bodies_field(entry)
     return arguments
-
-
-@lru_cache(maxsize=16)  # the copies of a broadcast have the same headers
-def _expiry_and_headers(headers: tuple[tuple[str, bytes | None], ...]) -> tuple[int | str, str]:
-    return expires_at_ms(headers) or _NONE, stored_headers.encode(headers)

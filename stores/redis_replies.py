@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from array import array
+from collections.abc import Mapping
 from typing import Any
 
 from contracts.overflow import Overflow
 from contracts.persisted_log import Position, join_repeats
+from stores.bodies import Entry
 from stores.port import ClientBacklog, StoredMessage
+from stores.stored_headers import shared_marker
 
 EMPTY_LINE = "{}"
 """In `seen`, it means the same as no line."""
@@ -36,6 +39,22 @@ def decode_overflow(fields: list[Any]) -> Overflow | None:
     )
 
 
+def bodies_field(entry: Entry) -> str:
+    """The field `bodies` of a stream's entry; empty if it needs none."""
+    return (
+        f"{entry.body_bytes},{entry.headers_digest or ''},{entry.value_digest or ''}"
+        if entry.body_bytes
+        else ""
+    )
+
+
+def _entry(headers: bytes, value: bytes, bodies: bytes) -> Entry:
+    if not bodies:
+        return Entry(headers.decode(), value)
+    size, headers_digest, value_digest = bodies.decode().split(",")
+    return Entry(headers.decode(), value, headers_digest, value_digest, int(size))
+
+
 class QueueListing:
     """One client's queue. A long one takes several replies, so that it does not block the server."""
 
@@ -43,10 +62,10 @@ class QueueListing:
         *fields, unfinished_end = position
         line, markers, overflow, whole, unread, shared, is_complete = reply
         self.is_complete = bool(is_complete)
-        self.messages = [
-            StoredMessage(int(offset), value, headers.decode())
-            for offset, headers, value in zip(whole[::3], whole[1::3], whole[2::3], strict=True)
-        ]
+        self._marker = shared_marker(client_id)
+        self.entries = {int(whole[at]): _entry(*whole[at + 1 : at + 4]) for at in range(0, len(whole), 4)}
+        self.messages: list[StoredMessage] = []
+        """Set by `resolve`."""
         self._position = decode_position(fields, {} if line is None else {client_id: line.decode()})
         self._end = self._position.next_offset if self._position else 0
         unfinished = range(self._end, int(unfinished_end or 0))
@@ -54,6 +73,20 @@ class QueueListing:
         self._overflow = decode_overflow(overflow)
         self._unread = array("q", map(int, unread))
         self._shared = array("q", map(int, shared))
+
+    def resolve(self, bodies: Mapping[str, bytes]) -> None:
+        """Make the whole messages. One whose body has just been deleted becomes unread, so that the log decides."""
+        for offset, entry in self.entries.items():
+            try:
+                self.messages.append(entry.message(offset, bodies))
+            except KeyError:
+                rest = list(self.entries)[len(self.messages) :]
+                self._unread[:0] = array("q", rest)
+                if self._marker is not None:
+                    self._shared[:0] = array(
+                        "q", (at for at in rest if self._marker in self.entries[at].headers)
+                    )
+                return
 
     @property
     def next_offset(self) -> int:

@@ -28,14 +28,15 @@ from sqlalchemy import (
     select,
     update,
 )
+from sqlalchemy.dialects import postgresql, sqlite
 from typing_extensions import override
 
 from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats
-from stores import sql_engine, stored_headers
+from stores import sql_engine
+from stores.bodies import Entries
 from stores.client_keys import client_key, long_client_id
 from stores.errors import StalePositionError, StoreUnavailableError
-from stores.expiry import expires_at_ms
 from stores.port import (
     DEFAULT_LIMITS,
     PAGE_BYTES,
@@ -49,7 +50,7 @@ from stores.port import (
 from stores.sql_counts import count_below
 from stores.sql_limit import QueueLimit, overflow_of
 from stores.sql_pages import read_page, read_queues
-from stores.tables import MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
+from stores.tables import BODIES, MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
 from telemetry.drop_ranking import KEPT, DropRanking
 
 Rows = list[dict[str, Any]]
@@ -119,7 +120,8 @@ class SqlStore(Store):
                 if dropped := limit.settle(batch.clients):
                     of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
                     connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped.total()))
-                discarded = self._write_changes(connection, partition, batch.clients)
+                discarded = self._write_events(connection, partition, batch.clients)
+                _add_messages(connection, partition, batch, int(self._clock() * 1000))
                 expired = limit.trim(batch.clients, int(self._clock() * 1000))
         except exc.IntegrityError as error:
             # A concurrent writer inserted the partition's position first.
@@ -140,7 +142,24 @@ class SqlStore(Store):
         deletions = {client_id: ClientChanges(one.cleared, one.deleted) for client_id, one in clients.items()}
         with self._translating_errors(), self._writer.begin() as connection:
             _lock_position(connection, partition)
-            self._write_changes(connection, partition, deletions)
+            self._write_events(connection, partition, deletions)
+        self.sweep(partition)
+
+    @override
+    def sweep(self, partition: int) -> None:
+        is_unused = BODIES.c.kafka_partition == partition
+        for digest in (MESSAGES.c.headers_digest, MESSAGES.c.value_digest):
+            users = select(digest).where(digest == BODIES.c.digest, MESSAGES.c.kafka_partition == partition)
+            is_unused &= (
+                users.limit(1).scalar_subquery().is_(None)
+            )  # NOT EXISTS could become a scan of all messages
+        with self._translating_errors():
+            with self._reader.begin() as connection:
+                if connection.scalar(select(BODIES.c.digest).where(is_unused).limit(1)) is None:
+                    return
+            with self._writer.begin() as connection:
+                _lock_position(connection, partition)  # so that no batch begins to use one meanwhile
+                connection.execute(delete(BODIES).where(is_unused))
 
     @override
     def misconfiguration(self) -> str | None:
@@ -211,7 +230,10 @@ class SqlStore(Store):
         with self._translating_errors(), sql_engine.begin_slow(self._writer) as connection:
             most = connection.execute(by_client.order_by(func.count().desc()).limit(2 * KEPT)).all()
             deleted = connection.execute(delete(MESSAGES).where(is_old)).rowcount if most else 0
+            partitions = connection.scalars(select(BODIES.c.kafka_partition).distinct()).all()
         self.drops.extend((name, "ttl", count) for name, count in most)
+        for partition in partitions:
+            self.sweep(partition)
         return deleted
 
     @override
@@ -237,16 +259,14 @@ class SqlStore(Store):
         """Messages that were stored before this are past their TTL."""
         return ((self._clock() if now is None else now) - self._limits.ttl_seconds) * 1000
 
-    def _write_changes(
+    def _write_events(
         self, connection: Connection, partition: int, clients: Mapping[str, ClientChanges]
     ) -> Counter[str]:
-        """Apply changes in the order that `ClientChanges` requires. Counts the discarded messages by client id."""
+        """Apply events in the order that `ClientChanges` requires. Counts the discarded messages by client id."""
         counted: dict[str, int] = {}
         cleared: Rows = []
         gone: Rows = []
         received: Rows = []
-        added: Rows = []
-        now = int(self._clock() * 1000)
         for client_id, changes in clients.items():
             if changes.cleared is not None:
                 if changes.counts_cleared:
@@ -255,10 +275,6 @@ class SqlStore(Store):
             gone += [{"client": client_id, "offset": offset} for offset in changes.deleted | changes.received]
             key = {"kafka_partition": partition, "client_id": client_id}
             received += [{**key, "log_offset": offset} for offset in changes.received]
-            for offset, message in changes.added.items():
-                headers = stored_headers.encode(message.headers)
-                row = {"log_offset": offset, "stored_at_ms": now, "headers": headers, "value": message.value}
-                added.append(key | row | {"expires_at_ms": expires_at_ms(message.headers)})
         for table in (MESSAGES, RECEIVED):
             of_client = delete(table).where(
                 table.c.kafka_partition == partition, table.c.client_id == bindparam("client")
@@ -268,7 +284,6 @@ class SqlStore(Store):
                 discarded = count_below(connection, partition, "log_offset", counted)
             _execute(connection, of_client.where(table.c.log_offset < bindparam("offset")), cleared)
         _execute(connection, insert(RECEIVED), received)
-        _execute(connection, insert(MESSAGES), added)
         return discarded
 
     def _issued(self, _: Any, __: Any, ___: Any, parameters: Sequence[Any], ____: Any, many: bool) -> None:
@@ -288,6 +303,21 @@ class SqlStore(Store):
 def _execute(connection: Connection, statement: Any, rows: Rows) -> None:
     if rows:
         connection.execute(statement, rows)
+
+
+def _add_messages(connection: Connection, partition: int, batch: PartitionBatch, now_ms: int) -> None:
+    entries, added = Entries(batch), []
+    for client_id, changes in batch.clients.items():
+        common = {"kafka_partition": partition, "client_id": client_id, "stored_at_ms": now_ms}
+        for offset, message in changes.added.items():
+            entry, expires_at_ms = entries.of(message)
+            added.append(common | entry._asdict() | {"log_offset": offset, "expires_at_ms": expires_at_ms})
+    bodies = [
+        {"kafka_partition": partition, "digest": name, "content": one} for name, one in entries.bodies.items()
+    ]
+    dialect: Any = sqlite if connection.dialect.name == "sqlite" else postgresql
+    _execute(connection, dialect.insert(BODIES).on_conflict_do_nothing(), bodies)
+    _execute(connection, insert(MESSAGES), added)
 
 
 def _lock_position(connection: Connection, partition: int) -> int | None:

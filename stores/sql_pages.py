@@ -12,13 +12,19 @@ from sqlalchemy import Connection, bindparam, func, select
 
 from contracts.persisted_record import MESSAGE_BYTES
 from contracts.shared_record import is_group
+from stores.bodies import Entry
 from stores.client_keys import client_key
 from stores.port import StoredMessage
 from stores.stored_headers import SHARED_MARKER
-from stores.tables import MESSAGES
+from stores.tables import BODIES, MESSAGES
 
 _OFFSET = MESSAGES.c.log_offset
-_SIZE = func.length(MESSAGES.c.value) + func.length(MESSAGES.c.headers) + MESSAGE_BYTES
+_SIZE = (
+    func.length(MESSAGES.c.value)
+    + func.length(MESSAGES.c.headers)
+    + func.coalesce(MESSAGES.c.body_bytes, 0)
+    + MESSAGE_BYTES
+)
 _OF_PARTITION = MESSAGES.c.kafka_partition == bindparam("partition")
 _FROM_START = _OF_PARTITION & (MESSAGES.c.client_id == bindparam("client")) & (bindparam("start") <= _OFFSET)
 _LISTING = (
@@ -35,7 +41,7 @@ _LISTING = (
 )
 _SIZES = select(_OFFSET, _SIZE).where(_FROM_START).order_by(_OFFSET).limit(bindparam("count"))
 _MESSAGES = (
-    select(_OFFSET, MESSAGES.c.value, MESSAGES.c.headers)
+    select(_OFFSET, *(MESSAGES.c[name] for name in Entry._fields))
     .where(_FROM_START, bindparam("end") > _OFFSET)
     .order_by(_OFFSET)
 )
@@ -97,4 +103,9 @@ def _read(
     connection: Connection, partition: int, client_id: str, start: int, end: int
 ) -> list[StoredMessage]:
     wanted = {"partition": partition, "client": client_id, "start": start, "end": end}
-    return [StoredMessage(*row) for row in connection.execute(_MESSAGES, wanted)]
+    entries = {offset: Entry(*fields) for offset, *fields in connection.execute(_MESSAGES, wanted)}
+    bodies: dict[str, bytes] = {}
+    if digests := {digest for one in entries.values() for digest in one.digests}:
+        found = select(BODIES).filter_by(kafka_partition=partition).where(BODIES.c.digest.in_(digests))
+        bodies = {row.digest: row.content for row in connection.execute(found)}
+    return [entry.message(offset, bodies) for offset, entry in entries.items()]

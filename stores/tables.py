@@ -34,6 +34,19 @@ MESSAGES = Table(
     Column("headers", Text, nullable=False),
     Column("value", LargeBinary, nullable=False),
     Column("expires_at_ms", BigInteger),
+    Column("headers_digest", Text),
+    Column("value_digest", Text),
+    Column("body_bytes", Integer),
+    *(
+        Index(
+            f"persisted_message_{name}",
+            name,
+            "kafka_partition",
+            sqlite_where=text(f"{name} IS NOT NULL"),
+            postgresql_where=text(f"{name} IS NOT NULL"),
+        )
+        for name in ("headers_digest", "value_digest")
+    ),
     Index("persisted_message_stored_at", "stored_at_ms"),
     Index(
         "persisted_message_expires_at",
@@ -44,6 +57,13 @@ MESSAGES = Table(
         sqlite_where=text("expires_at_ms IS NOT NULL"),
         postgresql_where=text("expires_at_ms IS NOT NULL"),
     ),
+)
+BODIES = Table(
+    "persisted_body",
+    METADATA,
+    Column("kafka_partition", Integer, primary_key=True, autoincrement=False),
+    Column("digest", Text, primary_key=True),
+    Column("content", LargeBinary, nullable=False),
 )
 RECEIVED = Table(
     "persisted_received",

@@ -6,18 +6,21 @@
 -- * Additions lie between the position and `unfinished_end`, where readers ignore them. A retry can have other bounds,
 --   so each batch in that range visits all `unfinished_clients`, and removes what it would not have added itself.
 -- * An overflow (contracts/overflow.py) grows before its messages are deleted, and is settled after all clients.
+-- * A body and its holders precede their entries. If those never follow, sweep_bodies.lua deletes them.
 -- * While `seen` is rewritten, readers use its copy in `repeats`.
 --
--- KEYS: position, seen, a key that does not exist, the set of overflowing clients, then for each client its messages,
---       received marks, expiries and overflow. All share one hash tag.
+-- KEYS: position, seen, a key that does not exist, the set of overflowing clients, the set of bodies, each body
+--       and its holders, then for each client its messages, received marks, expiries and overflow.
+--       All share one hash tag.
 -- ARGV: where the batch begins and ends (next offsets, '-' for none), the deduplication state at its beginning, marks,
 --       the `unfinished_clients` that KEYS include ('' for none), all clients in KEYS (JSON),
 --       now (ms), TTL of keys (ms), limit of messages, the time before which an expiry is soon (ms),
---       whether any message is added (1 or 0);
+--       whether any message is added (1 or 0), the number of bodies, and each one's digest and content;
 --       then for each client: its id, what marks a shared message's headers ('-' for nothing), the five numbers of
 --       its `Settlement`, `trim_below`, whether to count what is cleared (1 or 0), cleared ('-' for none),
 --       and three counted lists: deleted, received, added, where
---       an added message takes four values: offset, expiry (ms, '-' for none), headers, value;
+--       an added message takes five values: offset, expiry (ms, '-' for none), headers, value, and its field
+--       `bodies` ('' for none);
 --       then whether seen is replaced (1 or 0), and (client id, line) for each line to write there.
 -- Returns: 'written', messages dropped, expired and discarded, commands issued, and a list of (client id, reason,
 --          count); or 'stale' and the stored position;
@@ -64,11 +67,22 @@ else
 end
 call('HSET', position, 'unfinished_end', unfinished_end, 'unfinished_clients', clients)
 
+local holders, first_client = {}, 6 + 2 * tonumber(take())
+for key = 6, first_client - 1, 2 do
+  local digest, content = take(), take()
+  holders[digest] = KEYS[key + 1]
+  call('ZADD', KEYS[5], 0, digest)
+  if call('EXISTS', KEYS[key]) == 0 then
+    call('HSET', KEYS[key], 'content', content)
+  end
+end
+
 -- Returns whether the stream has the message. It takes no id below its highest, so a retry cannot add what an earlier
 -- attempt has left out or deleted. Such a message is finished further on in the log, or was above the limit.
-local function add(messages, id, headers, value)
+local function add(messages, id, headers, value, bodies)
   commands = commands + 1
-  local reply = redis.pcall('XADD', messages, id, 'at', now, 'headers', headers, 'value', value)
+  local more = bodies == '' and {} or {'bodies', bodies}
+  local reply = redis.pcall('XADD', messages, id, 'at', now, 'headers', headers, 'value', value, unpack(more))
   if type(reply) ~= 'table' then
     return true
   end
@@ -220,7 +234,7 @@ local function take_mark()
   return {last = last, total = tonumber(take())}
 end
 
-for key = 5, #KEYS, 4 do
+for key = first_client, #KEYS, 4 do
   local messages, received, expiries = KEYS[key], KEYS[key + 1], KEYS[key + 2]
   local queue = {overflow_key = KEYS[key + 3], finished = 0}
   queue.id, queue.shared_marker = take(), take()
@@ -262,9 +276,12 @@ for key = 5, #KEYS, 4 do
   end
   local added = tonumber(take())
   for _ = 1, added do
-    local offset, expires_at, headers, value = take(), take(), take(), take()
+    local offset, expires_at, headers, value, bodies = take(), take(), take(), take(), take()
+    for digest in string.gmatch(bodies, ',(%x+)') do
+      call('ZADD', holders[digest], 0, offset .. ':' .. queue.id)
+    end
     kept[offset] = true
-    if add(messages, offset .. '-1', headers, value) and expires_at ~= '-' then
+    if add(messages, offset .. '-1', headers, value, bodies) and expires_at ~= '-' then
       call('ZADD', expiries, expires_at, offset .. '-1')
       expires = true
     end

@@ -66,7 +66,7 @@ class Logs:
         for record in self.ranges.records(topic, partition, start, end):
             if not probe_record.is_answer(headers := record_headers(record)):
                 with suppress(RecordError):
-                    yield persisted_record.decode(
+                    yield from persisted_record.decode_all(
                         offset_of(record), key or record.key(), record.value(), headers
                     )
 

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import groupby
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 
 import msgspec
 
@@ -17,13 +17,13 @@ from admin.errors import AdminError
 from contracts import persisted_record
 from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionFold, Position, has_offset, is_shared, unfinished_in
-from contracts.persisted_record import Event, EventKind, Message
+from contracts.persisted_record import Event, EventKind, Message, memory_of
 from contracts.shared_record import is_group
 from coordinator.forwarding.backlogs import stored_or_logged
 from coordinator.sessions.releases import stranded
 from stores.port import PAGE_BYTES, ClientBacklog, Store
 
-_FOLDED_RECORDS, _FOLDED_BYTES = 20_000, 32 << 20
+_FOLDED_BYTES = 16 << 20
 
 
 class PersistedQueues:
@@ -163,7 +163,8 @@ class PersistedQueues:
             found = self._logs.queue_records(
                 self._logs.topics.persisted, partition, offsets[0], offsets[-1] + 1
             )
-            return (one for one in found if isinstance(one, Message) and has_offset(offsets, one.offset))
+            own = (one for one in found if one.client_id == key)
+            return (one for one in own if isinstance(one, Message) and has_offset(offsets, one.offset))
 
         for message in stored_or_logged(self._store, partition, key, stored.unread, logged):
             yield message.offset, message.value, list(message.headers)
@@ -179,11 +180,11 @@ class PersistedQueues:
         for partition, end in self._logs.ends(topic).items():
             fold, size = PartitionFold(self._positions[partition]), 0
             records = filter(is_wanted, self._logs.queue_records(topic, partition, fold.next_offset, end))
-            for count, record in enumerate(records, 1):
-                fold.take(record)
-                size += record.memory_bytes if isinstance(record, Message) else 0
-                if count % _FOLDED_RECORDS == 0 or size > _FOLDED_BYTES:
-                    fold, size = PartitionFold(self._apply(fold, partition)), 0
+            for _, clients in groupby(records, attrgetter("offset")):
+                fold.take_all(record := list(clients))
+                size += memory_of(record)
+                if size > _FOLDED_BYTES:
+                    fold, size = PartitionFold(self._apply(fold, partition), fold.repeats), 0
             fold.skip_to(end)
             self._positions[partition] = self._apply(fold, partition)
 

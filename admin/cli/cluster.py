@@ -14,7 +14,8 @@ from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.clients import outcomes
 from admin.cluster.differences import listed, running_values
-from admin.cluster.states import StateView
+from admin.cluster.formats import old_components
+from admin.cluster.states import ALIVE, StateView
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_errors import admin_errors
@@ -22,6 +23,8 @@ from configuration.catalog import SETTINGS
 from configuration.cluster_settings import COMPARED, parse_client_type
 from configuration.model import Source, upper_case_environment
 from contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
+from contracts.record_format import NEWEST_FORMAT, Sharing, sharing_in
+from contracts.state_record import SESSION_SINK, sink_key
 from kafkaio.agreement import Agreement
 from kafkaio.settings_evidence import Evidence
 from kafkaio.settings_log import SettingsLog
@@ -107,6 +110,40 @@ def set_setting(
     out.print(f"{wanted.name} is now {wanted}; it was {earlier or 'not recorded'}.")
     if needs_restart:
         notify("Restart the components that have another value; `sluicemq status` lists them.")
+
+
+@app.command()
+def upgrade(
+    kafka: KafkaServers = None, kafka_config: KafkaConfig = None, topic_prefix: TopicPrefix = DEFAULT_PREFIX
+) -> None:
+    """Finish an upgrade: from now on, store a broadcast once instead of once for each device.
+
+    Releases before 0.5.0 skip such messages, so this is refused while one of their gateways, coordinators, routers or
+    session sinks runs. No restart is needed. It cannot be undone, except by a backup and a restore.
+    """
+    topics = topic_names(topic_prefix)
+    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
+    with admin_errors():
+        log = SettingsLog(connection, topics).read()
+        if sharing_in(log.settings) is not None:
+            out.print(f"The cluster already writes format {NEWEST_FORMAT}.")
+            return
+        old = old_components(StateView.of(log.reports()))
+        for sink in log.reports_under(sink_key(SESSION_SINK)):  # all session sinks share that key
+            old |= {
+                name: state for name, state in old_components(StateView.of([sink])).items() if state == ALIVE
+            }
+    if old:
+        names = ", ".join(name if state == ALIVE else f"{name} (unresponsive)" for name, state in old.items())
+        raise AdminError(
+            f"Nothing was changed, because an older release would lose messages: upgrade or stop {names}."
+            " `sluicemq status` tells how to remove a component that no longer exists."
+        )
+    with outcomes.recorded(f"Upgraded the cluster to format {NEWEST_FORMAT}"), admin_errors():
+        Agreement(log).change(Sharing().recorded_by("`sluicemq cluster upgrade`"))
+    out.print(
+        f"The cluster writes format {NEWEST_FORMAT} within a minute. Do not start an older release on it."
+    )
 
 
 def _loss(log: SettingsLog, wanted: RecordedSetting) -> str | None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from admin.cluster.differences import differences
+from admin.cluster.formats import format_problem
 from admin.cluster.integrations import current_worker, running_workers
 from admin.cluster.quotas import describe, nearly_full
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
@@ -284,6 +285,8 @@ def _of_integrations(view: StateView) -> Iterator[Problem]:
 def _of_settings(view: StateView) -> Iterator[Problem]:
     for name, kind, predicate in differences(view):
         yield _problem(name, kind, predicate, Cause.SETTINGS)
+    if problem := format_problem(view):
+        yield _problem("The cluster", "format", problem, Cause.SETTINGS)
 
 
 def _of_quotas(view: StateView) -> Iterator[Problem]:

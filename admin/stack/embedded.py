@@ -39,6 +39,7 @@ from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
+from contracts.record_format import Sharing
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
@@ -128,6 +129,8 @@ class StackOptions:
     """Each router's heap in MiB; None for what the devices, the packet limit and the partitions need."""
     devices: int | None = field(default=None, kw_only=True)
     """How many devices to size the routers for."""
+    sharing: Sharing | None = field(default=None, kw_only=True)
+    """Replaces the cluster's limits for lists of recipients, so that a test meets lists with few clients."""
     client_partitions: int | None = field(default=None, kw_only=True)
     """Of a new cluster's session topics and `tbmq.msg.persisted`. Each costs CPU, so `devices` does not raise it."""
     integrations: Path | None = None
@@ -462,7 +465,9 @@ class _Launcher:
         report(f"Kafka is up on {bootstrap}")
         if store is not None and options.store is None:
             supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
-        record_settings(self.kafka, self.data, store, options.gateway_settings, self.on_event)
+        record_settings(
+            self.kafka, self.data, store, options.gateway_settings, self.on_event, options.sharing
+        )
         self._start_nodes(mqtt, store, report)
         supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
         report("The router is running")

@@ -13,6 +13,7 @@ from configuration.catalog import SETTINGS
 from configuration.cluster_settings import CLIENT_TYPES, parse_client_type
 from configuration.model import upper_case_environment
 from contracts.cluster_settings import STORE, RecordedSetting
+from contracts.record_format import Sharing, sharing_in
 from contracts.state_record import GatewayState, unresponsive_after
 from contracts.wall_clock import epoch_ms
 from kafkaio.agreement import Agreement
@@ -30,6 +31,7 @@ def record_settings(
     store_url: str | None,
     gateway_settings: Mapping[str, str],
     on_event: Callable[[str], None],
+    sharing: Sharing | None = None,
 ) -> None:
     """Change the settings that are the stack's to choose. Its nodes check the others, like any node.
 
@@ -48,6 +50,8 @@ def record_settings(
                 connected = opened.enter_context(closing(open_store(store_url, prefix=cluster.topics.prefix)))
                 connected.check_requirements()
                 store = IdentifiedStore(connected, store_url)
+            if sharing is not None or (cluster.is_embedded and sharing_in(log.settings) is None):
+                agreement.change((sharing or Sharing()).recorded_by(author))
             for name in (STORE, *values):
                 if not (cluster.is_embedded or _is_own(log, name, author)):
                     continue

@@ -14,15 +14,25 @@ from bench.brokers import MOSQUITTO, OURS, is_installed
 from bench.environment import Environment
 from bench.figures import Result
 from bench.fleet.brokers import FleetBroker, MosquittoBroker, StackBroker, UpBroker, export_commit
-from bench.fleet.figures import COMPARED_PHASES, pace_figures, release_figures, variant_figures
+from bench.fleet.figures import (
+    BROADCAST_PHASES,
+    COMPARED_PHASES,
+    FIRMWARE_PHASES,
+    broadcast_figures,
+    pace_figures,
+    release_figures,
+    variant_figures,
+)
 from bench.fleet.options import VARIANTS
 from bench.fleet.outcomes import RunOutcome
 from bench.fleet.phases import Schedule, run_phases
+from bench.fleet.stored_firmware import measure_stored_firmware
 from bench.load.connections import allow_files
 from bench.load.process import ROOT
 
 _OPEN_FILES = 20_000
 _SPARE_FILES = 1_000
+_FIRMWARE_DEVICES = 1_000
 
 
 def measure_fleet(environment: Environment) -> Result:
@@ -55,7 +65,33 @@ def measure_fleet(environment: Environment) -> Result:
         ours = run(f"{schedule.pace}/s, this tree", partial(UpBroker, source=ROOT), schedule)
         release = run(f"{schedule.pace}/s, {options.release}", partial(UpBroker, source=source), schedule)
         result.figures += release_figures(options.release, ours, release)
+    _compare_broadcasts(environment, result, devices)
+    if "stored-firmware" in options.comparisons:
+        stored = int(max(options.stored) * environment.scale)
+        environment.notify(f"storing {stored:,} devices")
+        result.figures += measure_stored_firmware(environment.folder / "stored", stored, options.limit)
     return result
+
+
+def _compare_broadcasts(environment: Environment, result: Result, devices: int) -> None:
+    options = environment.fleet
+    for name, size, phases in (
+        ("broadcasts", devices, BROADCAST_PHASES),
+        ("firmware", min(devices, _FIRMWARE_DEVICES), FIRMWARE_PHASES),
+    ):
+        if name not in options.comparisons:
+            continue
+        brokers: dict[str, Callable[[Path], FleetBroker]] = {OURS: partial(UpBroker, source=ROOT)}
+        if options.has_peer and is_installed(MOSQUITTO):
+            brokers[MOSQUITTO] = partial(MosquittoBroker, variant=VARIANTS["plain"], users=())
+        if name == "broadcasts":  # an image for so many devices stops that release's router
+            source = export_commit(options.broadcast_release, environment.folder / "broadcast-release")
+            brokers[options.broadcast_release] = partial(UpBroker, source=source)
+        schedule = Schedule(size, phases, options.limit, has_persistent_bystander=True)
+        runs = {
+            who: _run(environment, result, f"{name}, {who}", one, schedule) for who, one in brokers.items()
+        }
+        result.figures += broadcast_figures(name, runs.pop(OURS), runs)
 
 
 def _run(

@@ -22,7 +22,7 @@ from bench.chaos.broker_failures import BrokerFailures
 from bench.chaos.deployment import Deployment, relayed_stack, targets_of
 from bench.chaos.faults import FLEET_STORM, schedule
 from bench.chaos.kafka_dump import dump_kafka
-from bench.chaos.plan import GATEWAY_SETTINGS, SMALL_SETTINGS, Options
+from bench.chaos.plan import GATEWAY_SETTINGS, SHARING, SMALL_SETTINGS, Options
 from bench.chaos.report import (
     closing_line,
     faults_table,
@@ -149,6 +149,7 @@ def chaos(
         routers=1 if cluster else routers,
         batch_seconds=BATCH_SECONDS,
         gateway_settings=GATEWAY_SETTINGS,
+        sharing=SHARING,
     )
     holds = False
     try:

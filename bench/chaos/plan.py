@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
-from itertools import product
+from itertools import count, islice, product
 from random import Random
 
 from bench.chaos.history import Limits, Node
+from contracts.partitioner import partition_of
+from contracts.record_format import Sharing
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.formats.topics import parse_share
@@ -19,6 +21,10 @@ WILLS = "wills"
 _APPLICATION = "app-"
 GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*", "SLUICEMQ_PRESENCE": "true"}
 """Identifies APPLICATION clients by their id, and switches presence on."""
+SHARING = Sharing(fewest_devices=2, longest_list=3, smallest_body=1)
+"""So that a few clients and small messages meet lists of recipients and shared bodies."""
+_TWINS = {"device-away": 2, "device-exact": 1, "device-behind": 1, "device-changing-1": 1}
+_PARTITIONS = 12  # twins share a partition at every count that divides this
 SMALL_LIMITS = Limits(stored=20, in_flight=10, queued=50)
 """The usual traffic overflows these within seconds."""
 SMALL_SETTINGS = {
@@ -154,10 +160,22 @@ class PresencePlan(SubscriberPlan):
 def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
     """All clients of a run."""
     plans = [_in_namespace(options, plan) for plan in _plans(options, nodes)]
+    for name, number in _TWINS.items():
+        plans += [
+            twin for plan in plans if plan.name == name + options.namespace for twin in _twins(plan, number)
+        ]
     if options.presence:
         name = _witness(options, f"presence{options.namespace}")
         plans.append(PresencePlan(name, V5, PRESENCE, 1, online=_LONG))
     return plans
+
+
+def _twins(plan: ClientPlan, number: int) -> Iterator[ClientPlan]:
+    """Further clients in its partition of the persisted log, so that they share its lists of recipients."""
+    partition = partition_of(plan.name.encode(), _PARTITIONS)
+    names = (plan.name.replace("-", f"-twin{index}-", 1) for index in count())
+    own = (name for name in names if partition_of(name.encode(), _PARTITIONS) == partition)
+    return (replace(plan, name=name) for name in islice(own, number))
 
 
 def _witness(options: Options, subject: str) -> str:

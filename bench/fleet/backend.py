@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections import deque
 from dataclasses import dataclass
@@ -23,6 +24,7 @@ class _Command:
     key: bytes
     device: int | None
     """None for a broadcast."""
+    size: int
 
 
 class Backend(Client):
@@ -45,9 +47,9 @@ class Backend(Client):
         """How many commands are unsent or in flight."""
         return len(self._unsent) + len(self._in_flight)
 
-    def broadcast(self) -> bytes:
+    def broadcast(self, size: int = PAYLOAD_BYTES) -> bytes:
         """Send one message to all devices; returns its key."""
-        return self._queue([None])
+        return self._queue([None], size)
 
     def command_each(self) -> bytes:
         """Send each device a message of its own; returns their common key."""
@@ -61,10 +63,10 @@ class Backend(Client):
             for one in self._acknowledged
         )
 
-    def _queue(self, devices: list[int | None]) -> bytes:
+    def _queue(self, devices: list[int | None], size: int = PAYLOAD_BYTES) -> bytes:
         self._keys += 1
         key = b"%0*d" % (KEY_BYTES, self._keys)
-        self._unsent.extend(_Command(key, device) for device in devices)
+        self._unsent.extend(_Command(key, device, size) for device in devices)
         self._send_commands()
         return key
 
@@ -73,7 +75,7 @@ class Backend(Client):
             packet_id = self._next_packet_id()
             command = self._in_flight[packet_id] = self._unsent.popleft()
             levels = "all" if command.device is None else f"{command.device}/commands/set"
-            payload = command.key.ljust(PAYLOAD_BYTES)
+            payload = command.key.ljust(PAYLOAD_BYTES) + os.urandom(command.size - PAYLOAD_BYTES)
             self.send(packets.publish(f"{self._fleet.name}/{levels}", payload, packet_id))
 
     def _connect_packet(self) -> bytes:

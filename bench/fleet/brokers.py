@@ -8,7 +8,7 @@ import tarfile
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from io import BytesIO
 from pathlib import Path
@@ -45,7 +45,8 @@ class FleetBroker(ABC):
     listeners: Listeners
     """Known once it has started."""
 
-    def __init__(self) -> None:
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
         self._running = ExitStack()
 
     @abstractmethod
@@ -60,6 +61,14 @@ class FleetBroker(ABC):
         """Stop gracefully, if it runs."""
         self._running.close()
 
+    def written_bytes(self) -> int:
+        """The size of Kafka's segments and of the store's files; 0 for Mosquitto, which queues in memory."""
+        size = 0
+        for path in (*self._folder.glob("data/kafka/**/0*.log"), *self._folder.glob("data/valkey/*/*")):
+            with suppress(FileNotFoundError):  # compacted meanwhile
+                size += path.stat().st_size
+        return size
+
     def restart(self) -> None:
         """Stop everything, and start it again."""
         self.stop()
@@ -73,7 +82,7 @@ class StackBroker(FleetBroker):
         self, folder: Path, variant: Variant, users: Sequence[str], devices: int | None = None
     ) -> None:
         """`users` get credentials if the variant has passwords; `devices` is as for `sluicemq up`."""
-        super().__init__()
+        super().__init__(folder)
         count = _GATEWAYS + variant.edges
         ports = _consecutive_ports(3 * count)
         tcp, websocket, tls = ports[:count], ports[count : 2 * count], ports[2 * count :]
@@ -140,8 +149,7 @@ class UpBroker(FleetBroker):
     """`sluicemq up` of a source tree without the admin server, over TCP. It can be started only once."""
 
     def __init__(self, folder: Path, source: Path) -> None:
-        super().__init__()
-        self._folder = folder
+        super().__init__(folder)
         self._source = source
         self._pid = 0
 
@@ -167,7 +175,7 @@ class MosquittoBroker(FleetBroker):
 
     def __init__(self, folder: Path, variant: Variant, users: Sequence[str]) -> None:
         """The arguments are as for `StackBroker`."""
-        super().__init__()
+        super().__init__(folder)
         lines, authority = ["allow_anonymous true"], None
         if variant.hashing:
             write_password_file(folder / "passwords", users)
@@ -182,7 +190,6 @@ class MosquittoBroker(FleetBroker):
             lines += [f"listener {websocket_port} {LOOPBACK}", "protocol websockets", "socket_domain ipv4"]
             ports = [websocket_port]
         self.listeners = Listeners(ports, variant.transport, authority, bool(variant.hashing))
-        self._folder = folder
         self._access = "\n".join(lines)
         self._pid = 0
 

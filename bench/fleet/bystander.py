@@ -25,6 +25,8 @@ from bench.load.process import ROOT, LoadError
 from bench.statistics import percentile
 
 CLIENT_IDS = ("bystander-publisher", "bystander-subscriber")
+_PERSISTENT = "persistent-"
+"""The prefix of the client ids and topics of a pair with persistent sessions."""
 _MESSAGES_A_SECOND = 10
 _KEEP_ALIVE = 10
 _TOPIC, _WILL_TOPIC = "bystander/messages", "bystander/will"
@@ -63,11 +65,11 @@ class _Period:
 
 class _Member(Client):
     def __init__(self, pair: _Pair, client_id: str, listeners: Listeners, *filters: str) -> None:
-        super().__init__(client_id, listeners, Retries(pause=(0.2, 0.5)), Attempts())
+        super().__init__(pair.prefix + client_id, listeners, Retries(pause=(0.2, 0.5)), Attempts())
         self.is_ready = False
         self.pinged_at = deque[float]()
         self._pair = pair
-        self._filters = filters
+        self._filters = [pair.prefix + one for one in filters]
 
     def ping(self) -> None:
         if self.is_connected:
@@ -75,11 +77,13 @@ class _Member(Client):
             self.send(packets.PINGREQ)
 
     def publish(self, payload: bytes) -> None:
-        self.send(packets.publish(_TOPIC, payload, self._next_packet_id()))
+        self.send(packets.publish(self._pair.prefix + _TOPIC, payload, self._next_packet_id()))
 
     def _connect_packet(self) -> bytes:
-        will = (_WILL_TOPIC, b"gone")
-        return packets.connect(self.client_id, _KEEP_ALIVE, clean=True, will=will, login=self._login)
+        will = (self._pair.prefix + _WILL_TOPIC, b"gone")
+        return packets.connect(
+            self.client_id, _KEEP_ALIVE, clean=not self._pair.prefix, will=will, login=self._login
+        )
 
     def _connected(self) -> None:
         if self._filters:
@@ -94,7 +98,7 @@ class _Member(Client):
 
     def _message_received(self, topic: bytes, payload: bytes) -> None:
         period = self._pair.period
-        if topic == _WILL_TOPIC.encode():
+        if topic.endswith(_WILL_TOPIC.encode()):
             period.wills += 1
         elif (sent_at := period.sent_at.pop(payload, None)) is not None:
             period.latencies.append(time.monotonic() - sent_at)
@@ -107,7 +111,8 @@ class _Member(Client):
 
 
 class _Pair:
-    def __init__(self, listeners: Listeners) -> None:
+    def __init__(self, listeners: Listeners, prefix: str) -> None:
+        self.prefix = prefix
         self.period = _Period()
         self.members = (
             _Member(self, CLIENT_IDS[0], listeners),
@@ -171,12 +176,19 @@ class Bystander:
 
 
 @asynccontextmanager
-async def running_bystander(listeners: Listeners) -> AsyncIterator[Bystander]:
+async def running_bystander(listeners: Listeners, *, is_persistent: bool = False) -> AsyncIterator[Bystander]:
     """Keep the pair on the first node for the duration of a block; raises `LoadError` if it does not get in."""
     argument = json.dumps(asdict(replace(listeners, ports=listeners.ports[:1])))
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", __name__, argument, stdin=pipe, stdout=pipe, cwd=ROOT
+        sys.executable,
+        "-m",
+        __name__,
+        argument,
+        _PERSISTENT if is_persistent else "",
+        stdin=pipe,
+        stdout=pipe,
+        cwd=ROOT,
     )
     try:
         await _line_of(process)
@@ -198,8 +210,8 @@ async def _line_of(process: asyncio.subprocess.Process) -> bytes:
     return line
 
 
-async def _serve(listeners: Listeners) -> None:
-    pair = _Pair(listeners)
+async def _serve(listeners: Listeners, prefix: str) -> None:
+    pair = _Pair(listeners, prefix)
     for member in pair.members:
         member.start()
     sending = asyncio.create_task(pair.keep_sending())
@@ -211,4 +223,4 @@ async def _serve(listeners: Listeners) -> None:
 
 
 if __name__ == "__main__":
-    uvloop.run(_serve(Listeners(**json.loads(sys.argv[1]))))
+    uvloop.run(_serve(Listeners(**json.loads(sys.argv[1])), sys.argv[2]))

@@ -16,6 +16,11 @@ _BYSTANDER_P99_SECONDS = 1.0
 _BACKEND_WAIT_SECONDS = 2.0
 _DISRUPTIONS = ("kill", "restart", "rolling")
 """These end connections, and interrupt the bystander's path."""
+BROADCAST_PHASES = ("broadcast", "broadcasts", "commands")
+FIRMWARE_PHASES = ("broadcast", "chunks", "image", "queued-image")
+_BROADCAST_TIMES_THE_PEER = {"broadcasts": 2.0, "chunks": 3.0}
+_BROADCAST_SHARE_OF_RELEASE = {"broadcasts": 0.5, "commands": 0.75}
+_IMAGE_MIB = 30
 
 
 def variant_figures(variant: str, ours: RunOutcome, peer: RunOutcome | None) -> Iterator[Figure]:
@@ -57,6 +62,31 @@ def release_figures(commit: str, ours: RunOutcome, release: RunOutcome) -> Itera
             if new.attempts.given_up or old.attempts.given_up:
                 note += "; devices gave up, so the pace was too high"
         yield Figure(f"{name}: CPU per device against {commit}", ratio, "×", at_most(target), note=note)
+
+
+def broadcast_figures(title: str, ours: RunOutcome, others: Mapping[str, RunOutcome]) -> Iterator[Figure]:
+    """The phases after the first broadcast, which warms up, beside Mosquitto's and a release's."""
+    for name, phase in list(ours.phases.items())[2:]:
+        times = {who: one.seconds for who, run in others.items() if (one := run.completed(name))}
+        yield Figure(f"{name}: all devices", phase.seconds, "s", None, times, phase.cpu_text)
+        for who, seconds in times.items():
+            if limit := (_BROADCAST_TIMES_THE_PEER if who == MOSQUITTO else _BROADCAST_SHARE_OF_RELEASE).get(
+                name
+            ):
+                yield Figure(f"{name}: against {who}", phase.seconds / seconds, "×", at_most(limit))
+        for kind, felt in (("clean", phase.bystander), ("persistent", phase.persistent_bystander)):
+            if felt is not None and name in _BROADCAST_TIMES_THE_PEER:
+                yield Figure(
+                    f"{name}: {kind} bystander's p99", felt.p99, "s", at_most(_BYSTANDER_P99_SECONDS)
+                )
+        if phase.written_mib is not None:
+            yield Figure(
+                f"{name}: added to Kafka and the store", phase.written_mib, "MiB", at_most(_IMAGE_MIB)
+            )
+    missing = (
+        sum(phase.missing for phase in ours.phases.values()) + ours.lost_readings + (ours.lost_commands or 0)
+    )
+    yield Figure(f"{title}: devices and messages missing", missing, "", at_most(0))
 
 
 def _phase_figures(title: str, name: str, ours: PhaseOutcome, peer: PhaseOutcome | None) -> Iterator[Figure]:

@@ -13,7 +13,6 @@ from pathlib import Path
 
 import uvloop
 
-from admin.stack.kafka import running_kafka
 from bench.administration import administration
 from bench.fleet.backend import Backend
 from bench.fleet.brokers import StackBroker
@@ -23,7 +22,7 @@ from bench.fleet.options import Variant
 from bench.fleet.outcomes import RunOutcome
 from bench.fleet.phases import FLEET, Schedule, run_phases
 from bench.fleet.pinger import Pinger
-from bench.fleet.stored import TOPICS, StoredFleet, create_topics
+from bench.fleet.stored import TOPICS, store_fleet
 from bench.fleet.waiting import until
 from bench.processes import resident_bytes, tree_resident_bytes
 from bench.router_metrics import router_metrics
@@ -70,14 +69,7 @@ class Growth:
 
 def measure_growth(folder: Path, stored: int, schedule: Schedule, on_line: Callable[[str], None]) -> Growth:
     """Store the devices, start a stack that is sized for them, and run the phases with the first of them."""
-    with running_kafka(folder / "data" / "kafka") as (kafka, _):
-        create_topics(kafka.bootstrap)
-        fleet = StoredFleet(kafka.bootstrap, FLEET, stored + _SAMPLE)
-        fleet.write_subscriptions()
-        fleet.write_sessions()
-        fleet.write_statuses()
-        fleet.flush()
-        del fleet  # its producer would look for this broker for ever
+    store_fleet(folder, FLEET, stored + _SAMPLE)
     broker, growth, began_at = StackBroker(folder, Variant(), (), stored), Growth(), time.monotonic()
     try:
         broker.start()

@@ -50,7 +50,7 @@ PHASES = (
     "restart",
     "rolling",
 )
-COMPARISONS = ("pace", "release")
+COMPARISONS = ("pace", "release", "broadcasts", "firmware", "stored-firmware")
 
 
 @dataclass(frozen=True)
@@ -69,10 +69,12 @@ class FleetOptions:
     """Devices a second, for the comparison `pace`."""
     release: str = "00262d46"
     """The commit for the comparison `release`."""
+    broadcast_release: str = "61346aa5"
+    """The same for `broadcasts`: the last release without lists of recipients."""
     release_pace: int = 100
     """Devices a second; the release must be able to follow."""
     stored: tuple[int, ...] = (15_000, 100_000, 1_000_000)
-    """The numbers of devices in the runs of `fleet-growth`."""
+    """The numbers of devices in the runs of `fleet-growth`. `stored-firmware` takes the largest."""
 
 
 def chosen(text: str, known: tuple[str, ...]) -> tuple[str, ...]:

@@ -30,6 +30,9 @@ class PhaseOutcome:
     """Devices that are in, but whose retained status stays `offline` or absent; None if it was not checked."""
     backend_wait: float | None = None
     """A preferred backend's longest wait for its CONNACK, in seconds; None if it was not measured."""
+    persistent_bystander: Experience | None = None
+    written_mib: float | None = None
+    """What the phase has added to Kafka and the store."""
 
     @property
     def total_cpu_ms(self) -> float:
@@ -64,12 +67,16 @@ class PhaseOutcome:
     def text(self) -> str:
         """Everything in one line."""
         statuses = "" if self.wrong_statuses is None else f", {self.wrong_statuses:,} statuses offline"
-        backend = "" if self.backend_wait is None else f" | a backend waited up to {self.backend_wait:.1f} s"
+        more = "" if self.backend_wait is None else f" | a backend waited up to {self.backend_wait:.1f} s"
+        if felt := self.persistent_bystander:
+            more += f" | persistent bystander p50/p99/max {felt.p50:.2f}/{felt.p99:.2f}/{felt.longest:.2f} s"
+        if self.written_mib is not None:
+            more += f" | {self.written_mib:,.1f} MiB written"
         return (
             f"{self.seconds:.1f} s (99 % in {self.seconds_for_most:.1f}), {self.missing:,} missing{statuses} | "
             f"{self.attempts_text} | "
             f"CPU {number(self.total_cpu_ms)} ms/device ({self.cpu_text}), generator {self.generator_cpu_ms:.2f} | "
-            f"bystander {self.bystander_text}{backend}"
+            f"bystander {self.bystander_text}{more}"
         )
 
 

@@ -6,7 +6,7 @@ import asyncio
 import gc
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing
+from contextlib import closing, nullcontext
 from dataclasses import astuple, dataclass, replace
 
 from bench.fleet import backend, bystander, statuses
@@ -15,7 +15,7 @@ from bench.fleet.brokers import FleetBroker, StackBroker
 from bench.fleet.bystander import Bystander, running_bystander
 from bench.fleet.client import Attempts, Retries
 from bench.fleet.cpu import ComponentCpu
-from bench.fleet.devices import Fleet, client_ids
+from bench.fleet.devices import PAYLOAD_BYTES, Fleet, client_ids
 from bench.fleet.options import VARIANTS, Variant
 from bench.fleet.outcomes import PhaseOutcome, RunOutcome
 from bench.fleet.statuses import wrong_statuses
@@ -30,6 +30,9 @@ _ARRIVAL_SECONDS = 5.0
 _AWAY_SECONDS = 5.0  # after the last PUBACK, for the wills and the sink
 _SETTLE_SECONDS = 30.0  # the longest wait for a status or a message that is merely late
 _SECONDS_TO_CONNECT = 90.0
+CHUNK_BYTES = 256 << 10
+_IMAGE_BYTES = (1 << 20) - 100  # its packet is just within the default limit
+_SINK_SECONDS = 20.0  # until the sink has stored a broadcast
 
 
 @dataclass(frozen=True)
@@ -49,6 +52,8 @@ class Schedule:
     """That reads the statuses of all devices of the fleet's name."""
     variant: Variant = VARIANTS["plain"]
     """For the devices' distance and requests."""
+    has_persistent_bystander: bool = False
+    """Beside the one with clean sessions."""
 
     @property
     def warm_up_devices(self) -> int:
@@ -74,7 +79,11 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
         LoadError: The bystander or the backend could not connect to the idle broker.
     """
     retries, outcome = Retries(schedule.patience), RunOutcome()
-    async with running_bystander(broker.listeners) as pair:
+    second = running_bystander(broker.listeners, is_persistent=True)
+    async with (
+        running_bystander(broker.listeners) as pair,
+        second if schedule.has_persistent_bystander else nullcontext() as persistent_pair,
+    ):
         with closing(Fleet(_WARM_UP_FLEET, schedule.warm_up_devices, broker.listeners, retries)) as others:
             others.arrive_at(_WARM_UP_PACE)
             await until(lambda: not others.missing, schedule.limit)
@@ -87,7 +96,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
             try:
                 if not await until(lambda: application.is_subscribed, _SECONDS_TO_CONNECT):
                     raise LoadError("the backend could not subscribe: see the broker's logs")
-                phases = _Phases(broker, schedule, fleet, application, pair)
+                phases = _Phases(broker, schedule, fleet, application, pair, persistent_pair)
                 for name in dict.fromkeys(("arrival", *schedule.phases)):
                     if name in phases.by_name:
                         outcome.phases[name] = phase = await phases.run(name)
@@ -104,21 +113,33 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
 
 class _Phases:
     def __init__(
-        self, broker: FleetBroker, schedule: Schedule, fleet: Fleet, application: Backend, pair: Bystander
+        self,
+        broker: FleetBroker,
+        schedule: Schedule,
+        fleet: Fleet,
+        application: Backend,
+        pair: Bystander,
+        persistent_pair: Bystander | None,
     ) -> None:
         self._broker = broker
         self._schedule = schedule
         self._fleet = fleet
         self._backend = application
         self._bystander = pair
+        self._persistent_bystander = persistent_pair
         self.by_name: dict[str, Callable[[], Awaitable[PhaseOutcome]]] = {
             "arrival": self._arrive_beside_visitor,
             "quiet": lambda: self._measure(lambda: asyncio.sleep(schedule.quiet_seconds, ())),
             "broadcast": lambda: self._measure(lambda: self._broadcast(1)),
             "broadcasts": lambda: self._measure(lambda: self._broadcast(10)),
+            "chunks": lambda: self._measure(lambda: self._broadcast(4, CHUNK_BYTES)),
+            "image": lambda: self._count_bytes(self._measure(lambda: self._broadcast(1, _IMAGE_BYTES))),
+            "queued-image": lambda: self._count_bytes(
+                self._return_to_queues(lambda: application.broadcast(_IMAGE_BYTES), _SINK_SECONDS)
+            ),
             "commands": lambda: self._measure(self._command_each),
             "return": lambda: self._measure(self._drop_and_return),
-            "queued": self._return_to_queues,
+            "queued": lambda: self._return_to_queues(application.command_each, _AWAY_SECONDS),
             "restart": lambda: self._measure_disruption(broker.restart),
         }
         if isinstance(broker, StackBroker):
@@ -157,8 +178,8 @@ class _Phases:
             self._fleet.arrive_within(_ARRIVAL_SECONDS)
         return keys
 
-    async def _broadcast(self, times: int) -> Sequence[bytes]:
-        return [self._backend.broadcast() for _ in range(times)]
+    async def _broadcast(self, times: int, size: int = PAYLOAD_BYTES) -> Sequence[bytes]:
+        return [self._backend.broadcast(size) for _ in range(times)]
 
     async def _command_each(self) -> Sequence[bytes]:
         return [self._backend.command_each()]
@@ -171,11 +192,18 @@ class _Phases:
         self._fleet.drop_links()
         return await self._arrive()
 
-    async def _return_to_queues(self) -> PhaseOutcome:
+    async def _count_bytes(self, phase: Awaitable[PhaseOutcome]) -> PhaseOutcome:
+        if not (before := self._broker.written_bytes()):
+            return await phase
+        outcome = await phase
+        await asyncio.sleep(_SINK_SECONDS)
+        return replace(outcome, written_mib=(self._broker.written_bytes() - before) / (1 << 20))
+
+    async def _return_to_queues(self, send: Callable[[], bytes], away_seconds: float) -> PhaseOutcome:
         self._fleet.drop_links()
-        key = self._backend.command_each()
+        key = send()
         await until(lambda: not self._backend.unacknowledged, self._schedule.limit)
-        await asyncio.sleep(_AWAY_SECONDS)
+        await asyncio.sleep(away_seconds)
         return await self._measure(lambda: self._arrive(key))
 
     async def _measure_disruption(self, disrupt: Callable[[], None]) -> PhaseOutcome:
@@ -193,6 +221,8 @@ class _Phases:
         """Run `begin`, which returns the keys of the messages that every device must get, and wait for the fleet."""
         fleet, size = self._fleet, self._schedule.devices
         await self._bystander.experience()
+        if second := self._persistent_bystander:
+            await second.experience()
         cpu, before = ComponentCpu(self._broker.processes), astuple(fleet.attempts)
         began_at, own_cpu = time.monotonic(), time.process_time()
         beginning = asyncio.ensure_future(begin())
@@ -214,4 +244,5 @@ class _Phases:
             generator_cpu_ms=(time.process_time() - own_cpu) * 1e3 / size,
             cpu_ms={name: seconds * 1e3 / size for name, seconds in cpu.seconds().items()},
             bystander=await self._bystander.experience(),
+            persistent_bystander=await second.experience() if second else None,
         )

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from pathlib import Path
 
 from admin.kafka_topics import topic_administration
+from admin.stack.kafka import running_kafka
 from admin.topic_audit import shared_topics
 from bench.load.process import LoadError
 from contracts import retained_record, session_record, subscription_record
@@ -32,6 +34,18 @@ def create_topics(kafka: str) -> None:
     with topic_administration(kafka) as administration:
         own = [topic for node in NODES for topic in TOPICS.of_node(node)]
         administration.create([*shared_topics(TOPICS, {}, 1), *own])
+
+
+def store_fleet(folder: Path, name: str, size: int) -> None:
+    """Prepare a `StackBroker`'s folder."""
+    with running_kafka(folder / "data" / "kafka") as (kafka, _):
+        create_topics(kafka.bootstrap)
+        fleet = StoredFleet(kafka.bootstrap, name, size)
+        fleet.write_subscriptions()
+        fleet.write_sessions()
+        fleet.write_statuses()
+        fleet.flush()
+        del fleet  # its producer would look for this broker for ever
 
 
 class StoredFleet:

@@ -64,6 +64,8 @@ class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """Whether the connection has asked before, so that its client may have been connected for some time."""
     asked_at_ms: int = 0
     """The same holds if the request is old, as after a forwarder's freeze."""
+    payload_cache: _Count = 0
+    """The bytes of payloads that the edge keeps for later pages. With 0, it reads no references (`link.pages`)."""
 
 
 class Credit(msgspec.Struct, frozen=True, array_like=True, tag=True):
@@ -120,6 +122,8 @@ class Delivery(msgspec.Struct, frozen=True, array_like=True):
     """Messages below this offset belong to a session that has ended."""
     behind: int | None = None
     """The offset from which messages are outstanding. None if there are none, so that `Page.complete` applies."""
+    references: tuple[int, ...] = ()
+    """Only in Kafka: its further messages, as indexes into `Page.shared`."""
 
 
 class Page(msgspec.Struct, frozen=True, array_like=True):
@@ -132,6 +136,10 @@ class Page(msgspec.Struct, frozen=True, array_like=True):
     deliveries: list[Delivery]
     complete: int
     """Every attachment whose latest delivery is not `behind` has all its messages before this offset."""
+    shared: list[tuple[Message, int | None]] = []
+    """Only in Kafka: the messages of list records and those with a digest. The latter lack their payloads."""
+    payloads: dict[bytes, bytes] = {}
+    """By digest, those payloads that the edge does not have from earlier pages."""
 
 
 class Frame(Event, frozen=True):

@@ -9,13 +9,12 @@ from pyroaring import BitMap64
 
 from contracts.client_offsets import advance_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
-from contracts.persisted_record import MESSAGE_BYTES, Event, EventKind, Message
-from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget
+from contracts.link.pages import PageWriter
+from contracts.persisted_record import Event, EventKind, Message, memory_of
+from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
 from contracts.wall_clock import epoch_ms
 from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
-from coordinator.forwarding.recent_records import memory_of
 
-_ENCODING_BYTES = 135  # per message: field names and numbers
 _OFFSET_BYTES = 10
 _LATE_MS = 1_000  # half of the time for which a CONNACK waits for the forwarder
 _MAX_MESSAGES, _MAX_BYTES = 1_000_000, 1 << 30  # whatever an edge asks for
@@ -51,6 +50,7 @@ class Attachment:
         self._counts_memory = attach.counts_memory
         self._id = attach.attachment
         self._budget = budget
+        self._shared, self._held_shared = SharedParts(budget), SharedParts(budget)
         self._deduplication = dict(resume.deduplication) if resume else {}
         self._queue: OrderedDict[int, tuple[Message, int | None]] = OrderedDict()
         """By offset: the message and its timestamp."""
@@ -82,6 +82,7 @@ class Attachment:
         """Keep only the offsets of its messages."""
         self._unread.update(self._queue)
         self._queue.clear()
+        self._shared.clear()
         self._bytes = self._stored_from = 0
         self._take_held()
 
@@ -110,7 +111,8 @@ class Attachment:
 
     def hold(self) -> None:
         """Set live records aside from now on, while the caller reads everything before them."""
-        self._held, self._held_bytes = None if self._is_following else [], 0
+        self._take_held()
+        self._held = None if self._is_following else []
 
     def loaded(self, backlog: Backlog, end: int, trimmed: Iterable[int] = ()) -> None:
         """Take the backlog as of offset `end`, which may be ahead of the live records.
@@ -162,6 +164,7 @@ class Attachment:
             offset = self._unread.min()
             if (message := found.get(offset)) is not None:
                 self._queue[offset] = message, None
+                self._shared.add(message)
                 self._bytes += message.memory_bytes
             elif offset not in complete:
                 break
@@ -183,6 +186,7 @@ class Attachment:
 
     def _take_held(self) -> list[tuple[Message | Event, int | None]] | None:
         held, self._held, self._held_bytes = self._held, None, 0
+        self._held_shared.clear()
         return held
 
     # live records and credit
@@ -191,7 +195,9 @@ class Attachment:
         """Take the client's next record; returns whether a delivery is due."""
         if self._held is not None:
             self._held.append((record, at_ms))
-            self._held_bytes += memory_of(record)
+            self._held_bytes += memory_of((record,))
+            if isinstance(record, Message):
+                self._held_shared.add(record)
             if len(self._held) > self.max_messages or self._held_bytes > self._max_bytes:
                 self._take_held()
             self._charge()
@@ -207,7 +213,7 @@ class Attachment:
         self._message_credit += credit.messages
         self.byte_credit += credit.size
 
-    def delivery(self, room: int) -> tuple[Delivery, int]:
+    def delivery(self, room: int, writer: PageWriter) -> tuple[Delivery, int]:
         """Dequeue about `room` bytes, as far as the credit allows. Also returns the room that is left."""
         messages = []
         while room > 0 and self._queue and self._message_credit > 0 and self.byte_credit > 0:
@@ -217,7 +223,8 @@ class Attachment:
             self._bytes -= size
             self.byte_credit -= size if self._counts_memory else len(message.value)
             self._message_credit -= 1
-            room -= size - MESSAGE_BYTES + _ENCODING_BYTES
+            self._shared.remove(message.offset)
+            room -= writer.add(message, at_ms)
         self._charge()
         summary, self._summary = self._summary, None
         if summary is not None:
@@ -236,6 +243,7 @@ class Attachment:
                 self._unread.add(message.offset)
                 return
             self._queue[message.offset] = message, at_ms
+            self._shared.add(message)
             self._bytes += size
             if self._bytes > RESERVED_BYTES:
                 self._charge()
@@ -251,13 +259,16 @@ class Attachment:
 
     def _discard(self, offsets: Sequence[int]) -> bool:
         """Returns whether it had any of them."""
+        if not (self._queue or self._unread):
+            return False
         queued = set(filter(self._queue.__contains__, offsets))
         unread = [at for at in offsets if at in self._unread] if self._unread else []
         for offset in queued:
             self._bytes -= self._queue.pop(offset)[0].memory_bytes
+            self._shared.remove(offset)
         for offset in unread:
             self._unread.discard(offset)
         return bool(queued or unread)
 
     def _charge(self) -> None:
-        self._budget.charge(self, self._bytes + self._held_bytes)
+        self._budget.charge(self, self._bytes + self._held_bytes, self._shared.size + self._held_shared.size)

@@ -97,7 +97,7 @@ def decode_stored(key: str, stored: Iterable[StoredMessage]) -> Iterator[Message
             log.warning("Skipping stored message %s: %s", one.offset, error)
             continue
         if isinstance(record, Message):
-            yield record
+            yield persisted_record.with_digest(record, one.digest)
 
 
 def encode_offsets(offsets: BitMap64) -> bytes:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Container, Sequence
 from typing import NamedTuple
 
 from contracts import persisted_record, probe_record
@@ -11,6 +12,7 @@ from contracts.client_offsets import client_offsets
 from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, Message
 from contracts.retained_record import is_copy
+from contracts.routed_record import decode_route
 from contracts.shared_record import SOURCES
 from coordinator.forwarding.recent_records import RecentRecords
 from kafkaio import Message as KafkaMessage
@@ -22,13 +24,14 @@ from telemetry.counters import Counters
 log = logging.getLogger(__name__)
 
 
-def decode_record(record: KafkaMessage) -> Message | Event | None:
-    """None for one of the router's progress markers; raises `RecordError`."""
+def decode_record(record: KafkaMessage, wanted: Container[str] | None = None) -> Sequence[Message | Event]:
+    """As `persisted_record.decode_all`; empty for one of the router's progress markers."""
     headers = record_headers(record)
     if probe_record.is_answer(headers):
-        return None
-    found = persisted_record.decode(offset_of(record), record.key(), record.value(), headers)
-    if isinstance(found, Message) and found.source_offset < 0 and not is_copy(found.source_partition):
+        return ()
+    found = persisted_record.decode_all(offset_of(record), record.key(), record.value(), headers, wanted)
+    first = found[0] if found else None
+    if isinstance(first, Message) and first.source_offset < 0 and not is_copy(first.source_partition):
         raise RecordError("its source offset is negative")
     return found
 
@@ -57,23 +60,28 @@ class PersistedLogCursor:
         self._counters = counters
         self._advanced = asyncio.Event()
 
-    def read(self, record: KafkaMessage) -> Message | Event | None:
-        """Decode the next record; None if it is a duplicate, invalid or for no client."""
+    def read(self, record: KafkaMessage) -> Sequence[Message | Event]:
+        """Decode the next record for the clients to which it is new; empty if it is invalid."""
         try:
-            found = decode_record(record)
+            if not (found := decode_record(record)):
+                marker = decode_route(record_headers(record))
+                self._repeats.passed(marker.partition, marker.offset)
         except RecordError as error:
             self._counters.poison_records += 1
             where = {"partition": self.partition, "offset": record.offset()}
             log.warning("Persisted record %s:%s is skipped: %s", *where.values(), error, extra=where)
-            return None
-        if isinstance(found, Message) and self._repeats.is_repeat(
-            found.source_partition, found.source_offset, found.client_id, found.filter
-        ):
-            self._counters.repeated_records += 1
-            return None
-        if found is not None:
-            self.recent.add(found)
-        return found
+            return ()
+        new = []
+        for one in found:
+            if isinstance(one, Message) and self._repeats.is_repeat(
+                one.source_partition, one.source_offset, one.client_id, one.filter
+            ):
+                self._counters.repeated_records += 1
+            else:
+                new.append(one)
+        if new:
+            self.recent.add(new)
+        return new
 
     def tail(self, client_id: str) -> tuple[int, Tail] | None:
         """A client's recent records, and the offset from which they are complete; None if some may be duplicates."""

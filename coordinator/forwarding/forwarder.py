@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from contracts.attachment_record import StreamUpdate
 from contracts.persisted_log import Position
+from contracts.persisted_record import LIST_SEPARATOR
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding import recent_records
 from coordinator.forwarding.budget import QueueBudget
@@ -26,6 +27,7 @@ from sluicemq.kafka.errors import OffsetsRewoundError
 from stores.port import Store
 
 _TICK = 0.5  # seconds between checks of the streams' timers
+_STEP_CLIENTS = 500  # a few milliseconds
 _SETTINGS = {"fetch.wait.max.ms": 300}  # a new partition waits for the fetch in flight
 
 
@@ -113,11 +115,11 @@ class Forwarder:
         for listener in self._listeners:
             listener(number)
 
-    def _take(self, batch: Batch) -> None:
+    def _take(self, batch: Batch) -> Iterator[None]:
         by_partition: defaultdict[int | None, list[Message]] = defaultdict(list)
         for record in batch.records:
             by_partition[record.partition()].append(record)
-        for number, (_, partition, version) in self._owned.items():
+        for number, (_, partition, version) in list(self._owned.items()):
             records, end = by_partition[number], batch.ends.get((self._topic, number))
             if batch.version < version or (not records and end is None):
                 continue
@@ -127,4 +129,19 @@ class Forwarder:
                     f"{self._topic} partition {number} went back from offset {partition.cursor.position} to "
                     f"{position}: it was recreated or truncated. Restart to reload it."
                 )
-            partition.take(records, position)
+            for some, reached in _steps(records, position):
+                if self.partition(number) is not partition:
+                    break
+                partition.take(some, reached)
+                yield
+
+
+def _steps(records: list[Message], end: int) -> Iterator[tuple[list[Message], int]]:
+    """A partition's records in parts for about `_STEP_CLIENTS`, each with the position after it."""
+    start = clients = 0
+    for index, record in enumerate(records):
+        if clients >= _STEP_CLIENTS:
+            yield records[start:index], offset_of(record)
+            start, clients = index, 0
+        clients += (record.key() or b"").count(LIST_SEPARATOR) or 1
+    yield records[start:], end

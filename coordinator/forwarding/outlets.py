@@ -32,6 +32,7 @@ class Outlets:
     def send(self, stream: Stream, page: Page, failed: Callable[[], None]) -> None:
         """Send a page; `failed` is called later if Kafka does not accept it."""
         if peer := self.local(stream.node):
+            stream.pages.reset()
             peer.emit(stream.frame(page))
             return
         for frame in stream.fragments(page):

@@ -9,6 +9,7 @@ from functools import partial
 
 from contracts.attachment_record import StreamUpdate
 from contracts.link.forwarding import Attach, Command, Credit
+from contracts.persisted_record import Message
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.catch_up import CatchUp
@@ -72,12 +73,15 @@ class ForwardedPartition:
     def take(self, records: Iterable[KafkaMessage], position: int) -> None:
         """Distribute the log's next records, which end at `position`."""
         for record in records:
-            found = self.cursor.read(record)
-            if found is None or (attached := self._clients.get(found.client_id)) is None:
-                continue
-            for attachment, stream in attached.items():
-                if attachment.take(found, record.timestamp()[1]):
-                    self._mark_due(stream, attachment)
+            at_ms = record.timestamp()[1]
+            for found in self.cursor.read(record):
+                if (attached := self._clients.get(found.client_id)) is None:
+                    continue
+                for attachment, stream in attached.items():
+                    if attachment.take(found, at_ms):
+                        self._mark_due(
+                            stream, attachment, is_listed=type(found) is Message and found.is_listed
+                        )
         self.cursor.advance(position)
         self._flush_soon()
 
@@ -123,6 +127,7 @@ class ForwardedPartition:
         elif attachment is not None:
             self._detach(stream, attachment)
         if isinstance(command, Attach):
+            stream.pages.use_cache(command.payload_cache)
             self._attach(stream, Attachment(command, self._budget))
 
     def _attach(self, stream: Stream, attachment: Attachment) -> None:
@@ -138,7 +143,7 @@ class ForwardedPartition:
     def _detach(self, stream: Stream, attachment: Attachment) -> None:
         client_id = attachment.client_id
         attachment.close()
-        stream.due.pop(attachment, None)
+        stream.remove_due(attachment)
         del stream.attachments[client_id], self._clients[client_id][attachment]
         if not self._clients[client_id]:
             del self._clients[client_id]
@@ -157,8 +162,10 @@ class ForwardedPartition:
         self._mark_due(self._clients[attachment.client_id][attachment], attachment)
         self._flush_soon()
 
-    def _mark_due(self, stream: Stream, attachment: Attachment) -> None:
+    def _mark_due(self, stream: Stream, attachment: Attachment, *, is_listed: bool = False) -> None:
         stream.due.setdefault(attachment, self.cursor.position)
+        if not is_listed:
+            stream.urgent[attachment] = None
         self._due.add(stream)
 
     def _flush_soon(self) -> None:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 
 from contracts.client_offsets import client_offsets
 from contracts.overflow import Overflow
 from contracts.persisted_log import Position, Repeats, unfinished_in
-from contracts.persisted_record import Event, EventKind, Message, encode_key
+from contracts.persisted_record import LIST_SEPARATOR, Event, EventKind, Message, encode_key, memory_of
 from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
 from kafkaio import Kafka
@@ -47,10 +47,8 @@ class OffsetRangeReader:
         for backlog in backlogs.values():
             # A stored position has only its own client's deduplication state, so merge those at the same offset.
             views.setdefault(_begin(backlog.position), Repeats()).include(_repeats(backlog.position))
-        for message in self._ranges.records(self._topic, partition, min(views, default=end), end):
-            record = _decode(message)
-            if record is None:
-                continue
+        logged = self._ranges.records(self._topic, partition, min(views, default=end), end)
+        for record in (one for message in logged for one in _decode(message, backlogs)):
             for begin, repeats in views.items():
                 if record.offset < begin or (isinstance(record, Message) and _is_repeat(repeats, record)):
                     continue
@@ -62,16 +60,18 @@ class OffsetRangeReader:
     def scan(
         self, partition: int, clients: Iterable[str], offsets: range, limit: int
     ) -> tuple[dict[str, list[Message | Event]], int]:
-        """Up to `limit` of these clients' records, with duplicates, and the offset reached; raises `KafkaException`."""
-        keys, room = set(map(encode_key, clients)), _SCAN_BYTES
+        """About `limit` of these clients' records, with duplicates, and the offset reached; raises `KafkaException`."""
+        wanted = set(clients)
+        keys, room = set(map(encode_key, wanted)), _SCAN_BYTES
         found: dict[str, list[Message | Event]] = {}
         for message in self._ranges.records(self._topic, partition, offsets.start, offsets.stop):
-            room -= len(message.value() or b"")
-            if message.key() in keys and (record := _decode(message)) is not None:
+            key, own = message.key() or b"", []
+            if key in keys or (key[:1] == LIST_SEPARATOR and not keys.isdisjoint(key.split(LIST_SEPARATOR))):
+                own = [one for one in _decode(message, wanted) if one.client_id in wanted]
+            for record in own:
                 found.setdefault(record.client_id, []).append(record)
-                limit -= 1
-                if isinstance(record, Message):
-                    room -= record.memory_bytes - len(record.value)
+            limit -= len(own)
+            room -= memory_of(own) if own else len(key) + len(message.value() or b"")
             if room <= 0 or limit <= 0:
                 return found, offset_of(message) + 1
         return found, offsets.stop
@@ -152,8 +152,8 @@ def _is_repeat(repeats: Repeats, message: Message) -> bool:
     )
 
 
-def _decode(message: KafkaMessage) -> Message | Event | None:
+def _decode(message: KafkaMessage, wanted: Container[str]) -> Sequence[Message | Event]:
     try:
-        return decode_record(message)
+        return decode_record(message, wanted)
     except RecordError:
-        return None  # the forwarder's cursor counts it
+        return ()  # the forwarder's cursor counts it

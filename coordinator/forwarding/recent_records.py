@@ -6,14 +6,14 @@ A backlog is the store's part and the log's after it. Reading the latter from Ka
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Sequence
 
-from contracts.persisted_record import MESSAGE_BYTES, Event, Message
+from contracts.persisted_record import Event, Message, memory_of
 
 MAX_BYTES = 64 << 20
 """For all partitions together."""
 _SECONDS = 30.0
 """How long a record is kept at least, if there is room. A working sink is about two of its batches behind."""
-_OFFSET_BYTES = 40
 
 
 class RecentRecords:
@@ -27,12 +27,13 @@ class RecentRecords:
         self._newer_start, self._newer_until = start, 0.0
         self._room = self._half = max_bytes // 2
 
-    def add(self, record: Message | Event) -> None:
-        """Take the next record."""
-        self._newer[record.client_id].append(record)
-        self._room -= memory_of(record)
+    def add(self, records: Sequence[Message | Event]) -> None:
+        """Take the next record, for each of its clients."""
+        for record in records:
+            self._newer[record.client_id].append(record)
+        self._room -= memory_of(records)
         if self._room < 0:
-            self._drop_older(record.offset + 1)
+            self._drop_older(records[0].offset + 1)
 
     def tick(self, now: float, position: int) -> None:
         """Drop old records; `position` is the cursor's."""
@@ -47,10 +48,3 @@ class RecentRecords:
     def _drop_older(self, position: int) -> None:
         self._older, self._newer, self._room = self._newer, defaultdict(list), self._half
         self.start, self._newer_start = self._newer_start, position
-
-
-def memory_of(record: Message | Event) -> int:
-    """An estimate of its memory."""
-    if isinstance(record, Event):
-        return MESSAGE_BYTES + _OFFSET_BYTES * len(record.offsets)
-    return record.memory_bytes

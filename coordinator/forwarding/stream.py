@@ -7,8 +7,8 @@ from collections import OrderedDict
 from collections.abc import Callable
 
 from contracts.attachment_record import StreamUpdate
-from contracts.link import messages
 from contracts.link.forwarding import Frame, Page
+from contracts.link.pages import PageWriter
 from coordinator.forwarding.attachment import Attachment
 
 PAGE_BYTES = 256 << 10
@@ -28,6 +28,9 @@ class Stream:
         self.attachments: dict[str, Attachment] = {}
         self.due: OrderedDict[Attachment, int] = OrderedDict()
         """Those that the next pages cover, in turn, each with the cursor's position when it became due."""
+        self.urgent: OrderedDict[Attachment, None] = OrderedDict()
+        """Those of them that get half of each page, so that they do not wait for a whole broadcast."""
+        self.pages = PageWriter()
         self.next_request = 0
         self.heard_at = now
         self._sent_at, self._sent_position = now, 0
@@ -48,14 +51,20 @@ class Stream:
         self._sent_at, self._sent_position = now, position
         deliveries, room = [], PAGE_BYTES
         while self.due and room > 0:
-            attachment, _ = self.due.popitem(last=False)
-            delivery, room = attachment.delivery(room)
+            attachment = next(iter(self.urgent if self.urgent and 2 * room > PAGE_BYTES else self.due))
+            self.remove_due(attachment)
+            delivery, room = attachment.delivery(room, self.pages)
             deliveries.append(delivery)
             if attachment.can_send:
                 self.due[attachment] = position
             elif attachment.claim_read():
                 read(attachment)
         return Page(position, sources, deliveries, next(iter(self.due.values()), position))
+
+    def remove_due(self, attachment: Attachment) -> None:
+        """Leave an attachment out of the next pages."""
+        self.due.pop(attachment, None)
+        self.urgent.pop(attachment, None)
 
     def frame(self, page: Page | bytes, *, is_partial: bool = False) -> Frame:
         """The next frame."""
@@ -66,7 +75,7 @@ class Stream:
 
     def fragments(self, page: Page) -> list[Frame]:
         """The frames that carry a page through Kafka."""
-        data = messages.encode(page)
+        data = self.pages.encode(page)
         return [
             self.frame(data[at : at + FRAGMENT_BYTES], is_partial=at + FRAGMENT_BYTES < len(data))
             for at in range(0, len(data), FRAGMENT_BYTES)

@@ -10,6 +10,7 @@ from contracts import session_event
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.link.envelope import wrap
 from contracts.link.leases import Committed, encode_edge
+from contracts.link.port import Log
 from coordinator.context import CoordinatorContext
 from coordinator.intake.partition import IntakePartition
 from coordinator.intake.sources import Effects, Source, Uplink
@@ -19,6 +20,7 @@ from coordinator.publishing.batch_publisher import BatchPublisher
 from kafkaio import TopicPartition
 from kafkaio.groups.role import GroupBatch
 from kafkaio.producing import BatchWriter
+from kafkaio.recipient_lists import Acknowledgement
 from kafkaio.transactions import Transaction
 
 
@@ -27,6 +29,7 @@ class Commits:
 
     def __init__(self, context: CoordinatorContext, publisher: BatchPublisher) -> None:
         self._topics, self._logs, self._publisher = context.topics, context.logs, publisher
+        self._lists = context.lists
         self._plain, self._destinations = BatchWriter(context.kafka), context.destinations
 
     def answer_topics(self, uplink: Uplink) -> list[KafkaTopic]:
@@ -82,9 +85,15 @@ class Commits:
 
     def _write_uplink(self, transaction: Transaction, uplink: Uplink, effects: Effects) -> None:
         topics, node, state = self._topics, uplink.node, uplink.state
+        acknowledgements = []  # these have passed their connections' fences
         for record in effects.records:
-            topic, partition = self._logs.destination(record.log, record.key)
-            transaction.produce(topic, record.value, record.key, record.headers, partition)
+            if record.log in (Log.ACKNOWLEDGEMENTS, Log.DISCARDS):
+                acknowledgements.append(Acknowledgement(record.key, record.value or b"", record.headers))
+            else:
+                topic, partition = self._logs.destination(record.log, record.key)
+                transaction.produce(topic, record.value, record.key, record.headers, partition)
+        for merged, _ in self._lists.merge(acknowledgements):
+            transaction.produce(topics.persisted, merged.value, merged.key, list(merged.headers))
         state.next_offset = uplink.next_offset
         transaction.produce(topics.edges, encode_edge(state), node.encode())
         if not effects.can_answer:

@@ -14,6 +14,7 @@ from contracts.kafka_topics import application_suffix
 from contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
 from contracts.record_sizes import MIN_ROUTES_ROOM
 from contracts.route_table import APP, DEVICE, NODE, NODE0, takes
+from kafkaio.recipient_lists import NO_LISTS, RecipientLists
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
@@ -21,6 +22,7 @@ from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
 SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
 _ROW_BYTES = len(route_rows("", "", [""]))
+_LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
 
 Target = tuple[str, str]
 """(kind, node id or client id), as in contracts.route_table."""
@@ -37,7 +39,8 @@ class RoutesTooLargeError(Exception):
 class PendingRoutes:
     """Routes by filter, indexed by shape like the router's own table; matched against every publish."""
 
-    def __init__(self) -> None:
+    def __init__(self, lists: RecipientLists = NO_LISTS) -> None:
+        self._lists = lists
         # filter -> kind -> node or client -> offset of the newest record
         self._targets: dict[str, dict[str, dict[str, int]]] = {}
         self._rows: dict[str, dict[str, bytes]] = {}  # the same, encoded on demand
@@ -160,11 +163,13 @@ class PendingRoutes:
     def _encode(self, topic: str, qos: int, room: int) -> list[bytes] | None:
         parts = []
         for filter, kind, nodes in self._matching(topic, qos):
-            if len(nodes) * (len(filter) + _ROW_BYTES) > room:
+            sharing = self._lists.sharing() if kind == DEVICE else None
+            is_listed = sharing is not None and len(nodes) >= sharing.fewest_devices
+            if len(nodes) * (_LISTED_BYTES if is_listed else len(filter) + _ROW_BYTES) > room:
                 return None  # without encoding, so that the work is bounded for any number of subscribers
             rows = self._rows.setdefault(filter, {})
             if kind not in rows:
-                rows[kind] = route_rows(filter, kind, nodes)
+                rows[kind] = route_rows(filter, kind, self._lists.targets(nodes) if is_listed else nodes)
             parts.append(rows[kind])
             room -= len(rows[kind]) + 1
         return parts if room > 0 else None

@@ -30,7 +30,7 @@ class SubscriptionService:
 
     def __init__(self, context: CoordinatorContext) -> None:
         self._context, self._kafka, self._topic = context, context.kafka, context.topics.subscriptions
-        self._state = SubscriptionState(context.counters)
+        self._state = SubscriptionState(context.counters, context.lists)
         self.partitions = context.partitions[self._topic]
         self.pending, self.groups = self._state.pending, self._state.groups
         self.tombstones = RecentTombstones()

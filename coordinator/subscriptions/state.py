@@ -15,6 +15,7 @@ from coordinator.subscriptions.locations import Location, Locations
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import Message
 from kafkaio.batches import last_per_key, offset_of
+from kafkaio.recipient_lists import NO_LISTS, RecipientLists
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive
 from telemetry.counters import Counters
@@ -69,8 +70,8 @@ def compact_subscriptions(batches: Iterable[list[Message]]) -> list[Message]:
 class SubscriptionState:
     """Every structure that is derived from the log."""
 
-    def __init__(self, counters: Counters) -> None:
-        self.pending = PendingRoutes()
+    def __init__(self, counters: Counters, lists: RecipientLists = NO_LISTS) -> None:
+        self.pending = PendingRoutes(lists)
         self.groups = ShareGroups()
         self.claims = ExclusiveClaims()
         self.locations = Locations()

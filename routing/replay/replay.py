@@ -113,7 +113,4 @@ def replayed(records: DataFrame, assumed: frozenset[str], in_band: bool) -> Data
     In-band routes were part of the original routing, so they normally apply. Those of filters with what-if changes are
     dropped, or a removed subscription would still receive messages through them.
     """
-    messages = without_probes(records)
-    if not in_band:
-        return drop_in_band(messages)
-    return drop_in_band(messages, assumed) if assumed else messages
+    return drop_in_band(without_probes(records), assumed if in_band else None)

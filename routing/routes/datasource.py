@@ -18,6 +18,7 @@ from pyspark.sql.datasource import DataSource, DataSourceReader, DataSourceStrea
 from pyspark.sql.types import StructType
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.record_format import Sharing
 from contracts.route_table import ROUTES_TABLE_DDL
 from kafkaio import Kafka
 from routing.connection_options import check_options, load_connection
@@ -37,7 +38,18 @@ VIEWS = {
 """The schema of each view."""
 SHAPES_SEPARATOR = ";"
 """Separates the entries of the option `shapes`."""
-_OPTIONS = ("view", "snapshot_dir", "shapes", "skipped", "as_of", "assume", "incomplete", "start", "end")
+_OPTIONS = (
+    "view",
+    "snapshot_dir",
+    "shapes",
+    "skipped",
+    "lists",
+    "as_of",
+    "assume",
+    "incomplete",
+    "start",
+    "end",
+)
 
 
 class MqttRoutes(DataSource):
@@ -52,6 +64,7 @@ class MqttRoutes(DataSource):
         snapshot_dir: The local snapshot directory; by default under the system's temporary directory.
         shapes: The shapes that the query matches, joined by `;`; by default all.
         skipped: Kafka topics, joined by spaces, whose routes stay even if they are missing.
+        lists: Groups persistent DEVICEs as the router does (contracts.record_format.Sharing); `{}` has the defaults.
         as_of: Fixes the table at a log position (sluicemq.formats.positions) instead of reading it live.
         assume: What-if changes (routing.routes.assumptions).
         incomplete: `allow` accepts a past table that compaction may have left incomplete, instead of failing.
@@ -91,6 +104,7 @@ class MqttRoutes(DataSource):
             Path(self.options.get("snapshot_dir") or default_snapshot_dir()),
             None if (shapes := self.options.get("shapes")) is None else shapes.split(SHAPES_SEPARATOR),
             self.options.get("skipped", "").split(),
+            Sharing.parse(lists) if (lists := self.options.get("lists")) else None,
         )
 
     def streamReader(self, schema: StructType) -> DataSourceStreamReader:  # noqa: N802 - Spark's name.
@@ -129,7 +143,9 @@ class MqttRoutesReader(DataSourceReader):
         directory: Path,
         shapes: Collection[str] | None,
         skipped: Collection[str] = (),
+        sharing: Sharing | None = None,
     ) -> None:
+        self._sharing = sharing
         self._bootstrap = bootstrap
         self._topics = topics
         self._directory = directory
@@ -148,7 +164,7 @@ class MqttRoutesReader(DataSourceReader):
         from routing.routes.partition import RoutePartition
 
         reading = RoutePartition(self._bootstrap, self._topics, int(partition.value), self._directory)
-        return reading.batches(self._shapes, self._skipped)
+        return reading.batches(self._shapes, self._skipped, self._sharing)
 
 
 def default_snapshot_dir() -> Path:

@@ -18,7 +18,10 @@ import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KIND
+from contracts.record_format import Sharing
+from contracts.route_table import DEVICE
 from kafkaio import Kafka
+from kafkaio.recipient_lists import RecipientLists
 from routing.errors import LogTruncatedError
 from routing.routes import snapshot as snapshots
 from routing.routes.changes import read_changes
@@ -26,6 +29,7 @@ from routing.routes.kafka import RouteLog
 from routing.routes.snapshot import STREAM_ROWS, Snapshot, Source
 from routing.routes.table import (
     CHANGES_SCHEMA,
+    broadcast_filters,
     destinations,
     distinct_values,
     empty_state,
@@ -57,6 +61,7 @@ is a tenth of the work of merging every block.
 SECONDS_FOR_NEWS = 2.0
 """How long a broker's metadata may lack a new topic; normally milliseconds."""
 
+_LISTS_PER_BATCH = 256  # at most 8 MiB
 _read_to: dict[Source, int] = {}
 """How far this process has read each log, even without a snapshot."""
 _log = logging.getLogger(__name__)
@@ -76,7 +81,7 @@ class RoutePartition:
         return self._read(self._source())
 
     def batches(
-        self, shapes: Collection[str] | None, skipped: Collection[str] = ()
+        self, shapes: Collection[str] | None, skipped: Collection[str] = (), sharing: Sharing | None = None
     ) -> Iterator[pa.RecordBatch]:
         """The distinct routes and the row that answers probes, as `ROUTES_SCHEMA`.
 
@@ -84,6 +89,7 @@ class RoutePartition:
             shapes: The plan's shapes as text, or None for all. The reported version stops at the first row with
                 another shape.
             skipped: Kafka topics that the query never writes to. Their routes stay even if they are missing.
+            sharing: Groups a filter's persistent DEVICEs into lists of recipients.
         """
         source = self._source()
         now = self._read(source)
@@ -93,11 +99,24 @@ class RoutePartition:
             uncovered = first_uncovered(now.state, shapes)
             version = version if uncovered is None else min(version, uncovered)
         yield self._rows(pa.table({"route_key": [PROBE_KEY], "kind": [PROBE_KIND]}), version)
+        is_grouped = self.topics.persisted not in skipped  # or each dropped record would count as one message
+        filters = broadcast_filters(now.state, sharing.fewest_devices) if sharing and is_grouped else ()
+        listed = []
         for batch in now.state.to_batches(STREAM_ROWS):
             wanted = pc.and_not(batch.column("first"), gone(batch)) if gone else batch.column("first")
             rows = batch if pc.all(wanted).as_py() else batch.filter(wanted)
+            if len(filters):
+                is_listed = pc.and_(pc.equal(rows["kind"], DEVICE), pc.is_in(rows["route_key"], filters))
+                listed.append(rows.select(["route_key", "shape", "kind", "node"]).filter(is_listed))
+                rows = rows.filter(pc.invert(is_listed))
             if rows.num_rows:
                 yield self._rows(rows, version)
+        if any(listed):
+            lists = RecipientLists(
+                RouteLog(self.bootstrap, self.topics.persisted).partitions(), lambda: sharing
+            )
+            for batch in _grouped(pa.Table.from_batches(listed), lists).to_batches(_LISTS_PER_BATCH):
+                yield self._rows(batch, version)
 
     def _log_of_routes(self) -> RouteLog:
         return RouteLog(self.bootstrap, self.topics.subscriptions)
@@ -176,6 +195,13 @@ class RoutePartition:
 
     def _rows(self, rows: pa.Table | pa.RecordBatch, version: int) -> pa.RecordBatch:
         return route_rows(rows, self.partition, pa.repeat(pa.scalar(version, pa.int64()), rows.num_rows))
+
+
+def _grouped(routes: pa.Table, lists: RecipientLists) -> pa.Table:
+    filters = routes.group_by(["route_key", "shape", "kind"]).aggregate([("node", "list")])
+    targets = pa.array([list(lists.targets(one.values.to_pylist())) for one in filters["node_list"]])
+    rows = filters.drop_columns("node_list").take(pc.list_parent_indices(targets))
+    return rows.append_column("node", targets.flatten())
 
 
 def route_rows(rows: pa.Table | pa.RecordBatch, partition: int, versions: pa.Array) -> pa.RecordBatch:

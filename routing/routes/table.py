@@ -118,6 +118,12 @@ def topics_of(rows: pa.Table, topics: KafkaTopics) -> set[str]:
     return set(destinations(leads_to, topics).unique().drop_null().to_pylist())
 
 
+def broadcast_filters(state: pa.Table, fewest: int) -> pa.Array:
+    """The route keys that lead to at least so many persistent DEVICEs."""
+    counts = pc.value_counts(state["route_key"].filter(pc.equal(state["kind"], DEVICE)))
+    return counts.field("values").filter(pc.greater_equal(counts.field("counts"), fewest))
+
+
 def first_uncovered(state: pa.Table, shapes: Collection[str]) -> int | None:
     """Offset of the first subscription whose shape is not among those of the plan; None where all are."""
     uncovered = pc.and_(

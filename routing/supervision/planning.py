@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.record_format import Sharing
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka
 from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
@@ -70,6 +71,8 @@ class QueryPlan:
     """Scratch space for Spark. No other query ever uses it."""
     survey: Survey | None = None
     """The route table just before the query read it."""
+    sharing: Sharing | None = None
+    """None while the cluster writes format 1."""
 
     @property
     def has_backlog(self) -> bool:
@@ -113,11 +116,13 @@ class Planner:
         metrics: RouterMetrics,
         may_store: Callable[[], bool] = lambda: True,
         has_fixed_tables: bool = True,
+        sharing: Callable[[], Sharing | None] = lambda: None,
     ) -> None:
         """`has_fixed_tables` is false if a query loads the route table for each batch."""
         self._kafka = kafka
         self._topics = topics
         self._scratch = scratch
+        self._sharing = sharing
         self._may_store = may_store
         self._has_fixed_tables = has_fixed_tables
         self._claimed: set[int] = set()
@@ -194,7 +199,9 @@ class Planner:
         return sum(self._source.ends().values()) - sum((self._last_saved(running).offsets or {}).values())
 
     def is_outdated(self, plan: QueryPlan) -> bool:
-        """Whether a target topic is to be paused or has returned. Cheap enough to call in a loop."""
+        """Whether a target topic is to be paused or has returned, or the format is new. Cheap enough for a loop."""
+        if plan.sharing != self._sharing():
+            return True
         if time.monotonic() >= self._refresh_at:
             with contextlib.suppress(RouteTableError):
                 self.targets.refresh(plan.missing)
@@ -299,6 +306,7 @@ class Planner:
             previous.block_seconds,
             ends,
             survey=survey,
+            sharing=self._sharing(),
         )
 
     def _with_new_producer(self, plan: QueryPlan) -> QueryPlan:

@@ -8,6 +8,7 @@ import uuid
 from collections.abc import Callable, Iterator
 
 from contracts import state_record
+from contracts.record_format import NEWEST_FORMAT
 from contracts.state_record import RouterState
 from contracts.wall_clock import epoch_ms
 from kafkaio.driver_writer import driver_writer
@@ -73,6 +74,7 @@ def describe(
             started_at_ms=started_at_ms,
             state=stats.state,
             version=installed,
+            record_format=NEWEST_FORMAT,
             trigger=trigger,
             rollover_seconds=supervisor.rollover_seconds,
             generation=plan.generation.number,

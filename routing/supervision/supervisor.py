@@ -30,6 +30,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.record_format import Sharing
 from kafkaio import Kafka
 from kafkaio.drain_barrier import DrainBarrier
 from kafkaio.shared_clients import shared_clients
@@ -99,6 +100,8 @@ class Supervisor:
     """The file that `prepare` takes its hooks from."""
     drop_log: ReportLog | None = None
     """Where the queries of `prepare` report their drops."""
+    sharing: Callable[[], Sharing | None] = field(default=lambda: None, kw_only=True)
+    """See `QueryPlan.sharing`."""
     plan: QueryPlan = field(default_factory=QueryPlan)
     query: StreamingQuery | None = None
     """The query that runs `plan`. During a rollover both are the older generation's."""
@@ -128,6 +131,7 @@ class Supervisor:
             self.metrics,
             lambda: not self.election.is_lost,
             has_fixed_tables=self.rollover_seconds is not None,
+            sharing=self.sharing,
         )
 
     @property

@@ -12,6 +12,7 @@ from pathlib import Path
 import pyarrow as pa  # type: ignore[import-untyped]
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.record_format import Sharing
 from kafkaio import Kafka
 from routing.routes.kafka import RouteLog
 from routing.routes.partition import RoutePartition
@@ -57,11 +58,12 @@ def read_table(
     snapshot_dir: Path,
     shapes: Collection[Shape],
     skipped: Collection[str] = (),
+    sharing: Sharing | None = None,
 ) -> pa.Table:
     """The rows that `mqtt_routes` would give now to a query with these options. Raises as `survey_table` does."""
     texts = [shape.text for shape in shapes]
     return pa.Table.from_batches(
         batch
         for number in range(RouteLog(bootstrap, topics.subscriptions).partitions())
-        for batch in RoutePartition(bootstrap, topics, number, snapshot_dir).batches(texts, skipped)
+        for batch in RoutePartition(bootstrap, topics, number, snapshot_dir).batches(texts, skipped, sharing)
     )

@@ -12,6 +12,7 @@ from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import read_publishes
 from routing.transforms.targets import join_routes, takes
 from sluicemq.columns.header_values import header_number, header_text
+from sluicemq.columns.headers import listed_targets
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
@@ -46,7 +47,7 @@ def explain_targets(records: DataFrame, routes: DataFrame, shapes: Sequence[Shap
         F.coalesce(header_number(headers, h.QOS, 2).cast("int"), F.lit(0)).alias("published_qos"),
         "filter",
         _lane("kind").alias("kind"),
-        F.col("node").alias("target"),
+        F.explode(listed_targets(F.col("node"))).alias("target"),
         "table_partition",
         "table_version",
     )

@@ -8,14 +8,15 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.columns.headers import publisher_headers
-from sluicemq.columns.headers import HEADERS_DDL, in_band_routes
+from sluicemq.columns.headers import HEADERS_DDL, in_band_routes, single_routes
 from sluicemq.formats import headers as h
 
 
 def drop_in_band(records: DataFrame, filters: Collection[str] | None = None) -> DataFrame:
     """Remove in-band routes from `headers`, keeping all rows and other columns.
 
-    A malformed `routes` header stays unchanged; the router ignores it.
+    A malformed `routes` header stays unchanged; the router ignores it. Lists of recipients become single routes,
+    because they suit only the partition count of their own cluster.
 
     Args:
         records: From Spark's Kafka source with `includeHeaders`, or the archive.
@@ -28,7 +29,9 @@ def drop_in_band(records: DataFrame, filters: Collection[str] | None = None) -> 
     else:
         names = F.array(*map(F.lit, sorted(filters))).cast("array<string>")
         kept = F.filter(hits, lambda hit: ~F.coalesce(F.array_contains(names, hit["filter"]), F.lit(False)))
-        header = F.struct(F.lit(h.ROUTES).alias("key"), F.to_json(kept).cast("binary").alias("value"))
+        header = F.struct(
+            F.lit(h.ROUTES).alias("key"), F.to_json(single_routes(kept)).cast("binary").alias("value")
+        )
         last = F.when(F.size(kept) > 0, F.array(header)).otherwise(F.array().cast(HEADERS_DDL))
         changed = F.concat(publisher_headers(headers), last.cast(HEADERS_DDL))
     return records.withColumn("headers", F.when(hits.isNotNull(), changed).otherwise(headers))

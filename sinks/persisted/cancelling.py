@@ -6,6 +6,8 @@ only at their end, so the fold must never be written in between.
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TypeGuard
 
@@ -15,15 +17,16 @@ import pyarrow as pa  # type: ignore[import-untyped]
 from contracts.persisted_log import PartitionFold, Repeats
 from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, Message
 from contracts.retained_record import is_copy
+from contracts.routed_record import Route
 from sinks.persisted.columns import Flags, Mentions, Messages, Numbers, read_columns
-from sinks.persisted.records import Skipped, read_records
+from sinks.persisted.records import Record, read_records
 
 
 @dataclass(frozen=True)
 class Remainder:
     """What the fold has to take."""
 
-    records: list[Message | Event | Skipped]
+    records: list[Record]
     """In log order."""
     cancelled: int = 0
     """The number of messages left out."""
@@ -52,19 +55,26 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
     is_complete, subjects = _match(messages, offsets[messages.rows], mentions)
     is_cancelled = (is_complete | is_repeat) & ~is_needed
     is_open = (subjects < 0) | ~(is_complete & is_cancelled)[subjects]
-    open_rows, open_offsets = mentions.rows[is_open], mentions.offsets[is_open].tolist()
-
+    open_rows = mentions.rows[is_open]
+    open_offsets = defaultdict[int, dict[int, list[int]]](dict)
+    for row, slot, offset in np.stack(
+        (open_rows, mentions.slots[is_open], mentions.offsets[is_open]), 1
+    ).tolist():
+        open_offsets[row].setdefault(slot, []).append(offset)
     kept = np.unique(np.concatenate((np.flatnonzero(is_other), messages.rows[~is_cancelled], open_rows)))
-    begins, ends = (np.searchsorted(open_rows, kept, side).tolist() for side in ("left", "right"))
     records = [
-        replace(record, offsets=tuple(open_offsets[begin:end])) if _has_mentions(record) else record
-        for record, begin, end in zip(read_records(rows.take(kept)), begins, ends, strict=True)
+        [replace(record[slot], offsets=tuple(some)) for slot, some in open_offsets[row].items()]
+        if _has_mentions(record)
+        else record
+        for record, row in zip(read_records(rows.take(kept)), kept.tolist(), strict=True)
     ]
     return Remainder(records, int(is_cancelled.sum()), int((is_cancelled & is_repeat).sum()))
 
 
-def _has_mentions(record: Message | Event | Skipped) -> TypeGuard[Event]:
-    return isinstance(record, Event) and record.kind in ACKNOWLEDGEMENTS
+def _has_mentions(record: Record) -> TypeGuard[Sequence[Event]]:
+    return (
+        isinstance(record, Sequence) and isinstance(record[0], Event) and record[0].kind in ACKNOWLEDGEMENTS
+    )
 
 
 def _everything(rows: pa.RecordBatch) -> Remainder:
@@ -72,10 +82,14 @@ def _everything(rows: pa.RecordBatch) -> Remainder:
 
 
 def _interferes(others: pa.RecordBatch, fold: PartitionFold, first: int) -> bool:
-    """Whether something that the columns do not show concerns their messages. Only a foreign writer causes that."""
+    """Whether something that the columns do not show concerns their messages: a list, a marker or a foreign writer."""
     return any(
         max(changes.received) >= first for changes in fold.clients.values() if changes.received
-    ) or any(isinstance(record, Message) or _has_mentions(record) for record in read_records(others))
+    ) or any(
+        isinstance(record, Route) or isinstance(record[0], Message) or _has_mentions(record)
+        for record in read_records(others)
+        if record is not None
+    )
 
 
 def _deduplicate(messages: Messages, before: Repeats) -> tuple[Flags, Flags]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import functools
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 import pyarrow as pa  # type: ignore[import-untyped]
@@ -22,7 +23,9 @@ Flags = NDArray[np.bool_]
 
 _NUMBER = "(?:0|[1-9][0-9]{0,17})"  # valid JSON that fits in 64 bits
 _ID = f"^{_NUMBER}:{_NUMBER}$"
-_OFFSETS = rf"^\[{_NUMBER}(?:,{_NUMBER})*\]$"
+_ARRAY = rf"\[{_NUMBER}(?:,{_NUMBER})*\]"
+_OFFSETS, _LISTED_OFFSETS = f"^{_ARRAY}$", rf"^\[{_ARRAY}(?:,{_ARRAY})*\]$"
+_LIST = r"^\x00(?:[^\x00]+\x00)+[0-9]+$"
 _NAME = r"^[^\x00]+$"  # U+0000 marks a probe
 
 
@@ -45,21 +48,46 @@ class Mentions:
 
     rows: Numbers
     """The event's."""
+    slots: Numbers
+    """The place of the event's client in its record."""
     clients: Numbers
     offsets: Numbers
     is_acked: Flags
 
 
+class _Keys(NamedTuple):
+    clients: Numbers
+    """Those of all rows. The other fields have an element for each row."""
+    firsts: Numbers
+    counts: Numbers
+    is_list: Flags
+
+
 def read_columns(rows: pa.RecordBatch) -> tuple[Messages, Mentions]:
-    """The messages and events in `records.COLUMNS`.
+    """The events in `records.COLUMNS`, and the messages for single clients.
 
     Raises:
         pyarrow.ArrowInvalid: A client id, topic or filter is not UTF-8.
     """
-    keys = rows.column("key").dictionary_encode(null_encoding="encode")
-    clients = keys.indices.to_numpy().astype(np.int64)
-    has_client = _flags(pc.match_substring_regex(keys.dictionary.cast(pa.string()), _NAME))[clients]
-    return _messages(rows, clients, has_client), _mentions(rows, clients, has_client)
+    keys = rows.column("key").cast(pa.string()).fill_null("")
+    has_client, is_list = (_flags(pc.match_substring_regex(keys, one)) for one in (_NAME, _LIST))
+    parts = pc.split_pattern(keys, "\0")
+    clients = _numbers(parts.flatten().dictionary_encode().indices)
+    firsts = _numbers(parts.offsets)[:-1] + is_list  # a list begins with a separator, and ends with a number
+    counts = np.where(is_list, _numbers(pc.list_value_length(parts)) - 2, has_client)
+    return _messages(rows, clients[firsts], has_client), _mentions(
+        rows, _Keys(clients, firsts, counts, is_list)
+    )
+
+
+def separators(rows: pa.RecordBatch) -> Numbers:
+    """How often each key has U+0000: once for a marker, and for a list once more than it has clients."""
+    return _numbers(pc.count_substring(rows.column("key"), "\0").fill_null(0))
+
+
+def is_event(rows: pa.RecordBatch) -> Flags:
+    """Which rows have a single header, as our events do."""
+    return _flags(pc.equal(pc.list_value_length(rows.column("headers")), 1))
 
 
 def _messages(rows: pa.RecordBatch, clients: Numbers, has_client: Flags) -> Messages:
@@ -80,17 +108,25 @@ def _messages(rows: pa.RecordBatch, clients: Numbers, has_client: Flags) -> Mess
     return Messages(at, clients[at], _numbers(groups), sources[::2], sources[1::2])
 
 
-def _mentions(rows: pa.RecordBatch, clients: Numbers, has_client: Flags) -> Mentions:
+def _mentions(rows: pa.RecordBatch, keys: _Keys) -> Mentions:
     headers = rows.column("headers")
-    at = np.flatnonzero(has_client & _flags(pc.equal(pc.list_value_length(headers), 1)))
+    at = np.flatnonzero(is_event(rows))
     header, values = headers.values.take(headers.offsets.to_numpy()[at]), rows.column("value").take(at)
     is_acked = _flags(pc.equal(header.field("value"), EventKind.ACKED.encode()))
     is_received = _flags(pc.equal(header.field("value"), EventKind.RECEIVED.encode()))
-    is_event = _flags(pc.equal(header.field("key"), EVENT), pc.match_substring_regex(values, _OFFSETS))
-    is_event &= is_acked | is_received
-    offsets = pc.split_pattern(pc.ascii_trim(values.filter(is_event).cast(pa.string()), "[]"), ",")
-    events = np.flatnonzero(is_event)[_numbers(pc.list_parent_indices(offsets))]
-    return Mentions(at[events], clients[at[events]], _numbers(offsets.flatten()), is_acked[events])
+    has_offsets = np.where(
+        keys.is_list[at],
+        *(_flags(pc.match_substring_regex(values, one)) for one in (_LISTED_OFFSETS, _OFFSETS)),
+    )
+    has_offsets &= _numbers(pc.count_substring(values, "],[").fill_null(0)) + 1 == keys.counts[at]
+    is_valid = _flags(pc.equal(header.field("key"), EVENT)) & (is_acked | is_received) & has_offsets
+    arrays = pc.split_pattern(pc.ascii_trim(values.filter(is_valid).cast(pa.string()), "[]"), "],[")
+    offsets = pc.split_pattern(arrays.flatten(), ",")
+    of_array = _numbers(pc.list_parent_indices(offsets))
+    of_record = _numbers(pc.list_parent_indices(arrays))[of_array]
+    events, slots = np.flatnonzero(is_valid)[of_record], of_array - _numbers(arrays.offsets)[of_record]
+    clients = keys.clients[keys.firsts[at[events]] + slots]
+    return Mentions(at[events], slots, clients, _numbers(offsets.flatten()), is_acked[events])
 
 
 def _flags(*conditions: pa.BooleanArray) -> Flags:

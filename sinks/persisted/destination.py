@@ -14,16 +14,23 @@ from typing_extensions import override
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka, KafkaException
+from kafkaio.format_watch import FormatWatch
 from kafkaio.offsets import Offsets
 from sinks.batches import BatchWriter, Work, run_in_driver, run_on_workers
 from sinks.destination import Destination
-from sinks.log import REBUILD_REMEDY
+from sinks.errors import SinkStoppedError
+from sinks.log import REBUILD_REMEDY, read_log
+from sinks.outcomes import WriteFailure
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.read_ahead import ReadAhead
+from sinks.persisted.records import COLUMNS, FETCH_BYTES
 from sinks.persisted.store import StoreSettings, read_positions
 from sinks.progress import Progress
+from sluicemq.columns.offsets import before_offsets
 from stores import Store, StoreUnavailableError
 
+ACKNOWLEDGEMENT_SECONDS = 10.0
+"""How long a broadcast waits before it is stored. Forwarders keep the log's last 30 s in memory."""
 _RECORDS_IN_DRIVER = 8
 """An idle broker's batches hold only the router's markers, and should start no Python worker. A record may have
 16 MiB, so the driver takes no more."""
@@ -59,6 +66,9 @@ class PersistedDestination(Destination):
         self._kafka = kafka
         self._topics = topics or KafkaTopics(settings.prefix)
         self._offsets = None if kafka is None else Offsets(kafka, committed=False)
+        self._format = None if kafka is None else FormatWatch(kafka, self._topics)
+        if self._format is not None:
+            self._format.start()
 
     @override
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
@@ -73,7 +83,8 @@ class PersistedDestination(Destination):
         if self._kafka is not None:
             writer.drain = functools.partial(self._drain, self._kafka, known, stopping)
             offsets = Offsets(self._kafka, committed=False, is_cancelled=stopping.is_set)
-            writer.run = functools.partial(self._run, offsets, known)
+            writer.work = functools.partial(self._work, may_wait=True)
+            writer.run = functools.partial(self._run, self._kafka, offsets, known, stopping)
         return writer
 
     @override
@@ -89,6 +100,8 @@ class PersistedDestination(Destination):
 
     @override
     def close(self) -> None:
+        if self._format is not None:
+            self._format.stop()
         self._store.close()
 
     def _marks_beyond_source(self) -> str | None:
@@ -120,19 +133,42 @@ class PersistedDestination(Destination):
             ahead = ReadAhead(kafka, self._topics.persisted, self._store, stopping)
             for _ in range(attempts):
                 ahead.advance(known)
-                task = FoldTask(self._settings, dict(known), ahead.finished)
-                yield functools.partial(fold_partitions, task=task)
+                yield self._work(dict(known), finished=ahead.finished)
             attempts *= 2
 
     def _run(
-        self, offsets: Offsets, known: dict[int, int | None], batch: DataFrame, work: Work
+        self,
+        kafka: Kafka,
+        offsets: Offsets,
+        known: dict[int, int | None],
+        stopping: threading.Event,
+        batch: DataFrame,
+        work: Work,
     ) -> list[dict[str, Any]]:
+        """After a wait it stores the log beyond the batch's end, and the next batches skip that part."""
+        if self._is_nearly_stored(offsets, known):
+            is_stored = before_offsets({partition: at or 0 for partition, at in known.items()})
+            outcomes = run_in_driver(batch.where(~is_stored), work)
+        else:
+            outcomes = run_on_workers(batch, work)
+        if not (early := [one for one in outcomes if one["trouble"] == WriteFailure.TOO_EARLY]):
+            return outcomes
+        if stopping.wait(ACKNOWLEDGEMENT_SECONDS):
+            raise SinkStoppedError("the sink is stopping")
+        for outcome in early:
+            outcome["trouble"] = None
+        rest = read_log(batch.sparkSession, kafka, self._topics.persisted, known, FETCH_BYTES)
+        return outcomes + run_on_workers(rest.select(*COLUMNS), self._work(dict(known)))
+
+    def _is_nearly_stored(self, offsets: Offsets, known: dict[int, int | None]) -> bool:
         try:
             ends = offsets.ends(self._topics.persisted)
         except KafkaException:
-            return run_on_workers(batch, work)
-        unstored = sum(end - (known.get(partition) or 0) for partition, end in ends.items())
-        return (run_in_driver if unstored <= _RECORDS_IN_DRIVER else run_on_workers)(batch, work)
+            return False
+        return sum(end - (known.get(partition) or 0) for partition, end in ends.items()) <= _RECORDS_IN_DRIVER
 
-    def _work(self, known: dict[int, int | None]) -> Work:
-        return functools.partial(fold_partitions, task=FoldTask(self._settings, known))
+    def _work(self, known: dict[int, int | None], **options: Any) -> Work:
+        sharing = self._format.sharing() if self._format else None
+        return functools.partial(
+            fold_partitions, task=FoldTask(self._settings, known, sharing=sharing, **options)
+        )

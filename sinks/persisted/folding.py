@@ -9,27 +9,35 @@ from __future__ import annotations
 import functools
 import itertools
 import operator
+import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+import numpy as np
 import pyarrow as pa  # type: ignore[import-untyped]
 
 from contracts.persisted_log import ClientChanges, PartitionFold
-from contracts.persisted_record import Message
+from contracts.persisted_record import MESSAGE_BYTES, Message
+from contracts.record_format import Sharing
+from contracts.routed_record import Route
 from sinks.outcomes import Counters, Outcome, WriteFailure, encode_outcome
 from sinks.partition_rows import is_behind, runs
 from sinks.persisted.cancelling import cancel_acknowledged
-from sinks.persisted.records import Skipped
+from sinks.persisted.columns import separators
+from sinks.persisted.look_ahead import LookAhead
 from sinks.persisted.store import StoreSettings
 from stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
 
 STEP_RECORDS = 10_000
-"""Records folded at a time, or fewer if Spark's Arrow batch ends, as it does after 4 MiB."""
+"""Records folded at a time, or fewer if Spark's Arrow batch ends, as it does after 4 MiB. Each client of a list
+counts twice, because its entry is much larger than its part of the record."""
 CHUNK_BYTES = 4 << 20
 """A transaction is written after the step that reaches this. Bounds worker memory and how long the store is blocked."""
 CHUNK_CHANGES = 5_000
 """The same for its messages and acknowledgements."""
+AWAITED_MESSAGES = 500
+"""Storing and deleting fewer messages of lists costs less than reading the log a second time."""
 
 
 @dataclass(frozen=True)
@@ -41,6 +49,10 @@ class FoldTask:
     """The driver's last known position of each partition."""
     finished: Mapping[int, Mapping[str, ClientChanges]] = field(default_factory=dict)
     """See `ReadAhead.finished`; empty unless the store is full."""
+    sharing: Sharing | None = None
+    """None while the cluster is not known to write format 2."""
+    may_wait: bool = False
+    """Whether to report `TOO_EARLY` instead of storing a broadcast."""
 
 
 def fold_partitions(batches: Iterator[pa.RecordBatch], task: FoldTask) -> Iterator[pa.RecordBatch]:
@@ -60,16 +72,14 @@ def _fold(partition: int, batches: Iterator[pa.RecordBatch], task: FoldTask) -> 
     folding: _Folding | None = None
     trouble, reason = None, None
     try:
-        folding = _Folding(_opened(task.store), partition, counters, task.finished.get(partition, {}))
+        folding = _Folding(_opened(task.store), partition, counters, task)
         if is_behind(folding.next_offset, known):
             trouble = WriteFailure.POSITION_LOST
             reason = (
                 f"the stored offset of partition {partition} moved back from {known} to {folding.next_offset}"
             )
-        else:
-            for rows in batches:
-                folding.take(rows)
-            folding.write()
+        elif not folding.run(batches):
+            trouble = WriteFailure.TOO_EARLY
     except StoreFullError as error:
         trouble, reason = WriteFailure.STORE_FULL, str(error)
     except StoreUnavailableError as error:
@@ -89,52 +99,85 @@ def _opened(settings: StoreSettings) -> Store:
 class _Folding:
     """Folds one partition and writes it in chunks."""
 
-    def __init__(
-        self, store: Store, partition: int, counters: Counters, finished: Mapping[str, ClientChanges]
-    ) -> None:
+    def __init__(self, store: Store, partition: int, counters: Counters, task: FoldTask) -> None:
         """Load the stored position."""
         self._store = store
         self.drops = store.drops
         self._partition = partition
         self._counters = counters
-        self._finished = finished
+        self._unwritten = Counters()
+        self._finished = task.finished.get(partition, {})
+        self._smallest_body = task.sharing.smallest_body if task.sharing else None
+        self._may_wait = task.may_wait
         with self._counting_operations():
             position = store.partition_position(partition)
         self.next_offset = position.next_offset if position else None
         """The stored position."""
         self._fold = PartitionFold(position)
 
-    def take(self, rows: pa.RecordBatch) -> None:
-        """Fold rows, writing a chunk whenever it is full."""
-        first = int(rows.column("offset").to_numpy().searchsorted(self._fold.next_offset))
-        for begin in range(first, len(rows), STEP_RECORDS):
-            self._step(rows.slice(begin, STEP_RECORDS))
-            if _is_full(self._fold):
-                self.write()
+    def run(self, batches: Iterator[pa.RecordBatch]) -> bool:
+        """Fold rows, writing a chunk whenever it is full. False if it has stopped before a broadcast."""
+        ahead = LookAhead(_steps(batches, self._fold.next_offset))
+        for rows in ahead:
+            self._step(rows, ahead)
+            if self._is_full():
+                ahead.omit_acknowledged(self._fold)
+                if self._is_full() and not self._write():
+                    return False
+        is_written = self._write()
+        self._store.sweep(self._partition)
+        return is_written
 
-    def _step(self, rows: pa.RecordBatch) -> None:
-        fold, counters = self._fold, self._counters
+    def _step(self, rows: pa.RecordBatch, ahead: LookAhead) -> None:
+        fold, counters = self._fold, self._unwritten
         remainder = cancel_acknowledged(rows, fold)
         counters.records += len(rows)
         counters.messages += remainder.cancelled
         fold.repeated += remainder.repeats
         for record in remainder.records:
-            if isinstance(record, Skipped):
-                counters.unreadable += record is Skipped.UNREADABLE
-                continue
-            fold.take(record)
-            if isinstance(record, Message):
-                counters.messages += 1
-                if self._finished:
-                    self._omit_if_finished(record)
+            if record is None:
+                counters.unreadable += 1
+            elif isinstance(record, Route):
+                fold.repeats.passed(record.partition, record.offset)
+            elif isinstance(first := record[0], Message):
+                fold.take_all(record)
+                counters.messages += len(record)
+                if first.is_listed and self._smallest_body is None:  # its writer knows that the step is taken
+                    self._smallest_body = Sharing().smallest_body
+                for one in record if self._finished else ():
+                    self._omit_if_finished(one.client_id, one.offset)
+            else:
+                fold.take_all(ahead.without_omitted(record))
         fold.skip_to(rows.column("offset")[-1].as_py() + 1)
 
-    def write(self) -> None:
-        """Write the pending changes, if any."""
+    def _added(self) -> Iterator[Message]:
+        return (one for changes in self._fold.clients.values() for one in changes.added.values())
+
+    def _is_full(self) -> bool:
+        """Only pending changes count, so a long run of acknowledged messages is one chunk."""
+        pending = self._fold.clients = {name: one for name, one in self._fold.clients.items() if one}
+        if (
+            sum(len(one.added) + len(one.deleted) + len(one.received) for one in pending.values())
+            >= CHUNK_CHANGES
+        ):
+            return True
+        size, lists, smallest = 0, set(), self._smallest_body or sys.maxsize
+        for message in self._added():
+            own = message.memory_bytes - MESSAGE_BYTES
+            size += min(own, 2 * smallest) if message.offset in lists else own  # the rest is in bodies
+            lists.add(message.offset)
+        return size >= CHUNK_BYTES
+
+    def _write(self) -> bool:
+        """Write the pending changes, if any. False if it is too early for them."""
         fold = self._fold
         if fold.next_offset == (self.next_offset or 0):
-            return
-        batch = fold.batch()
+            return True
+        if self._may_wait and sum(one.is_listed for one in self._added()) >= AWAITED_MESSAGES:
+            return False
+        self._counters.add(self._unwritten)
+        self._unwritten = Counters()
+        batch = fold.batch(self._smallest_body)
         counters, expired, discarded = self._counters, self._store.expired, self._store.discarded
         with self._counting_operations():
             counters.dropped += self._store.write(self._partition, batch)
@@ -148,13 +191,14 @@ class _Folding:
             counters.stored += len(changes.added)
             counters.discarded += len(changes.discarded)
             counters.deleted += len(changes.deleted) + len(changes.received)
-        self._fold = PartitionFold(batch.position)
+        self._fold = PartitionFold(batch.position, fold.repeats)
+        return True
 
-    def _omit_if_finished(self, message: Message) -> None:
-        """Called after the fold has taken it, because deduplication must see every message."""
-        later, changes = self._finished.get(message.client_id), self._fold.clients.get(message.client_id)
-        if later and changes and (message.offset in later.deleted or message.offset < (later.cleared or 0)):
-            changes.added.pop(message.offset, None)
+    def _omit_if_finished(self, client_id: str, offset: int) -> None:
+        """Called after the fold has taken a message, because deduplication must see every one."""
+        later, changes = self._finished.get(client_id), self._fold.clients.get(client_id)
+        if later and changes and (offset in later.deleted or offset < (later.cleared or 0)):
+            changes.added.pop(offset, None)
 
     @contextmanager
     def _counting_operations(self) -> Iterator[None]:
@@ -165,15 +209,12 @@ class _Folding:
             self._counters.operations += self._store.operations - before
 
 
-def _is_full(fold: PartitionFold) -> bool:
-    """Only pending changes count, so a long run of acknowledged messages is one chunk."""
-    pending = fold.clients.values()
-    if sum(len(one.added) + len(one.deleted) + len(one.received) for one in pending) >= CHUNK_CHANGES:
-        return True
-    return sum(_size(message) for one in pending for message in one.added.values()) >= CHUNK_BYTES
-
-
-def _size(message: Message) -> int:
-    """Its headers include the topic and the filter."""
-    headers = sum(len(name) + len(value or b"") for name, value in message.headers)
-    return len(message.client_id) + len(message.value) + headers
+def _steps(batches: Iterator[pa.RecordBatch], start: int) -> Iterator[pa.RecordBatch]:
+    """The rows from an offset on, in parts of `STEP_RECORDS`. Markers stand apart, as they prevent cancelling."""
+    for batch in batches:
+        rows = batch.slice(int(batch.column("offset").to_numpy().searchsorted(start)))
+        counts = separators(rows)
+        steps = (np.cumsum(np.maximum(2 * counts, 1)) - 1) // STEP_RECORDS
+        steps += np.cumsum(np.diff(counts == 1, prepend=False))
+        _, begins, lengths = np.unique(steps, return_index=True, return_counts=True)
+        yield from map(rows.slice, begins, lengths)

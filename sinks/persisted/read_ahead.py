@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from contracts.persisted_log import ClientChanges
-from contracts.persisted_record import Event, EventKind, decode
+from contracts.persisted_record import EVENT, Event, EventKind, decode_all
 from kafkaio import Kafka, KafkaException, Message
 from kafkaio.batches import offset_of
 from kafkaio.offsets import Offsets
@@ -68,9 +68,10 @@ class ReadAhead:
 def _events(records: Iterable[Message]) -> Iterator[Event]:
     for record in records:
         headers: Any = record.headers()
+        if not headers or headers[0][0] != EVENT:
+            continue
         try:
-            decoded = decode(offset_of(record), record.key(), record.value(), headers)
+            decoded = decode_all(offset_of(record), record.key(), record.value(), headers)
         except RecordError:
             continue
-        if isinstance(decoded, Event):
-            yield decoded
+        yield from (one for one in decoded if isinstance(one, Event))

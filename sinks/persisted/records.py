@@ -2,31 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from enum import Enum, auto
+from collections.abc import Iterator, Sequence
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_record import Event, Message, decode
+from contracts.persisted_record import Event, Message, decode_all
 from contracts.probe_record import is_answer
+from contracts.routed_record import Route, decode_route
 from sinks.partition_rows import header_lists
 from sluicemq.formats.errors import RecordError
 
 COLUMNS = ("partition", "offset", "key", "value", "headers")
 """The Kafka columns that folding needs."""
+FETCH_BYTES = 256 << 10
+"""Decoded, a fetch of small messages is five times as large. A larger one outlives the young generation."""
 
 
-class Skipped(Enum):
-    """Why a record is skipped."""
-
-    UNREADABLE = auto()
-    """The record is malformed."""
-    PROBE = auto()
-    """A probe with which the router checks its own progress."""
+Record = Sequence[Message | Event] | Route | None
+"""A record for each of its clients; or the source of a router's marker; or None if it is malformed."""
 
 
-def read_records(rows: pa.RecordBatch) -> Iterator[Message | Event | Skipped]:
-    """Yield each row's decoded record, or the reason to skip it.
+def read_records(rows: pa.RecordBatch) -> Iterator[Record]:
+    """Decode each row.
 
     Args:
         rows: `COLUMNS` of one Kafka partition.
@@ -36,10 +33,11 @@ def read_records(rows: pa.RecordBatch) -> Iterator[Message | Event | Skipped]:
     keys = rows.column("key").to_pylist()
     payloads = rows.column("value").to_pylist()
     for index, (offset, found) in enumerate(zip(offsets, headers, strict=True)):
-        if is_answer(found):
-            yield Skipped.PROBE
-            continue
         try:
-            yield decode(offset, keys[index], payloads[index], found)
+            yield (
+                decode_route(found)
+                if is_answer(found)
+                else decode_all(offset, keys[index], payloads[index], found)
+            )
         except RecordError:
-            yield Skipped.UNREADABLE
+            yield None

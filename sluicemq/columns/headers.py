@@ -40,6 +40,22 @@ def in_band_routes(headers: Column) -> Column:
     return F.when(has_routes(headers) & is_utf8(text), routes)
 
 
+def listed_targets(target: Column) -> Column:
+    """A route's target as an array: the client ids if it is a list of recipients, otherwise itself."""
+    parts = F.split(target, "\0")
+    is_list = target.startswith("\0") & (F.size(parts) > 2)
+    return F.when(is_list, F.slice(parts, 2, F.size(parts) - 2)).otherwise(F.array(target))
+
+
+def single_routes(routes: Column) -> Column:
+    """`in_band_routes` with a route for each client of a list."""
+
+    def of_each(route: Column) -> Column:
+        return F.transform(listed_targets(route["node"]), lambda node: route.withField("node", node))
+
+    return F.flatten(F.transform(routes, of_each)).cast(ROUTES_DDL)
+
+
 def header(name: str, value: Column) -> Column:
     """A header with the value of a string column."""
     return F.struct(F.lit(name).alias("key"), value.cast("binary").alias("value"))

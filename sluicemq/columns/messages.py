@@ -17,7 +17,7 @@ from sluicemq.columns.header_values import (
     header_value,
     user_properties,
 )
-from sluicemq.columns.headers import USER_PROPERTIES_DDL, in_band_routes, known_headers
+from sluicemq.columns.headers import USER_PROPERTIES_DDL, in_band_routes, known_headers, single_routes
 from sluicemq.columns.validity import is_utf8
 from sluicemq.formats import headers as h
 from sluicemq.formats.headers import WILL
@@ -76,7 +76,7 @@ def _searched(headers: Column) -> dict[str, Column]:
         "message_expiry": header_number(headers, h.MESSAGE_EXPIRY, _UINT32),
         "published_at": F.timestamp_millis(header_number(headers, h.PUBLISHED_AT, HIGHEST_AT_MS)),
         "will": header_text(headers, WILL),
-        "routes": in_band_routes(headers),
+        "routes": single_routes(in_band_routes(headers)),
     }
 
 

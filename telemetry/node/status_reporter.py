@@ -14,6 +14,7 @@ from contracts import historical_record, state_record
 from contracts.client_drops import MAX_LISTED
 from contracts.historical_record import HistoricalRecord
 from contracts.link.port import InboundMessage, Log
+from contracts.record_format import NEWEST_FORMAT
 from contracts.state_record import EDGE, FailingCheck, GatewayState, Rates, failing_checks
 from contracts.wall_clock import epoch_ms, machine_ms
 from telemetry.counters import Counters, dropped
@@ -121,6 +122,7 @@ class StatusReporter:
             now_ms,
             installed_version(),
             role=role,
+            record_format=NEWEST_FORMAT,
         )
         self._meter = RateMeter(indicators.counters)
         self._health = ComponentHealth(indicators.components)

@@ -57,9 +57,7 @@ def test_a_page_carries_a_message_as_a_map():
     message = decode(5, b"c", b"x", ROUTED)
     fields = {"offset": 5, "client_id": "c", "source_partition": 2, "source_offset": 41, "topic": "city/oslo"}
     fields |= {"filter": "city/+", "value": b"x", "headers": ROUTED}
-    assert msgpack.encode(message) == msgpack.encode(
-        fields | {"queued_at_ms": 0, "memory_bytes": message.memory_bytes}
-    )
+    assert msgpack.encode(message) == msgpack.encode(fields | {"memory_bytes": 1_062})
     for sent in (fields, fields | {"of_a_later_release": 1}):
         assert msgpack.decode(msgpack.encode(sent), type=Message) == message
 

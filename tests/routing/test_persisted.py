@@ -9,16 +9,21 @@ import pytest
 from pyspark.sql import SparkSession
 
 from contracts.partitioner import partition_of
+from contracts.persisted_record import clients_of
 from contracts.probe_record import encode_application_headers, encode_persisted_headers
-from contracts.publish_record import RouteHit, decode_routes
+from contracts.publish_record import QOS_HEADERS, RouteHit, decode_routes, routes_header
+from contracts.record_format import Sharing
 from contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
 from contracts.routed_record import decode_route
 from contracts.subscription_record import SubscriptionRecord
 from routing.pipeline import route
+from routing.replay.replay import replayed
 from routing.routes.datasource import MqttRoutes
 from routing.supervision.survey import survey_table
+from routing.transforms.explained import explain_targets
 from sluicemq.formats.topics import matches
 from sluicemq.kafka.source import source_options
+from tests.routing import rows
 from tests.routing.broker import Broker
 from tests.routing.running import running_router
 
@@ -93,6 +98,14 @@ def test_batch_and_stream_agree_with_the_contracts(
         for row in batch
     )
     assert in_batch == expected(broker)
+    lists = routes.option("lists", Sharing(2, 3).text).load()
+    grouped = route(publishes, lists, sorted(shapes, key=str), broker.topics, 1).collect()
+    assert len(grouped) < len(batch) - 30
+    assert in_batch == Counter(
+        told(row.topic, client.encode(), decode_route(row.headers).filter, row.value, broker)
+        for row in grouped
+        for client in clients_of(row.key)
+    )
 
     with running_router(spark, broker, tmp_path, "available-now") as router:
         router.wait()
@@ -110,6 +123,17 @@ def test_batch_and_stream_agree_with_the_contracts(
     del partitions[""]
     assert len(partitions) > 30
     assert partitions == {client: {partition_of(client.encode(), PARTITIONS)} for client in partitions}
+
+
+@pytest.mark.integration
+def test_explanations_and_replays_have_each_client_of_an_in_band_list(spark) -> None:
+    header = routes_header([RouteHit("t", "\0a\0é\x007", DEVICE), RouteHit("t", "c", DEVICE)])
+    records = rows.publishes(spark, {"headers": [QOS_HEADERS[1], header]})
+    assert sorted(one.target for one in explain_targets(records, rows.routes(spark), []).collect()) == list(
+        "acé"
+    )
+    [record] = replayed(records, frozenset(), in_band=True).collect()
+    assert tuple(record.headers[-1]) == routes_header([RouteHit("t", one, DEVICE) for one in "aéc"])
 
 
 def test_a_marker_of_applications_names_each() -> None:

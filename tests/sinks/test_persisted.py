@@ -14,8 +14,12 @@ from pyspark.sql import SparkSession
 
 from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import KafkaTopic
+from contracts.persisted_record import clients_of
+from contracts.record_format import Sharing
+from kafkaio.recipient_lists import RecipientLists
 from sinks.batches import run_on_workers
 from sinks.errors import StoreAheadError
+from sinks.log import read_log
 from sinks.metrics import QueryCheck
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings
@@ -323,3 +327,19 @@ def test_deduplication_offsets_beyond_the_source_are_reported(log, tmp_path):
         write(store, message(7))
         eventually(destination.problem)
         assert f"offset 7 of {source.name} partition 0, which ends at 0" in destination.problem()
+
+
+@long_on_sqlite
+def test_a_broadcast_waits_for_acknowledgements_beyond_its_batch(spark, log, settings, store, monkeypatch):
+    target = next(RecipientLists(log.partitions, Sharing).targets([f"d{number}" for number in range(4_000)]))
+    offset, (offline, *online) = log.message(target, bytes(5_000)), clients_of(target)
+
+    def read_later(*arguments):
+        log.write(target.encode(), b"[[]%b]" % (b",[%d]" % offset * len(online)), [("event", b"acked")])
+        return read_log(*arguments)
+
+    monkeypatch.setattr("sinks.persisted.destination.ACKNOWLEDGEMENT_SECONDS", 0)
+    monkeypatch.setattr("sinks.persisted.destination.read_log", read_later)
+    counters = store_all(spark, log, settings).progress.total
+    assert (counters.records, counters.stored) == (2, 1)
+    assert [one.value for one in store.backlog(log.partition_of(offline), offline).messages] == [bytes(5_000)]

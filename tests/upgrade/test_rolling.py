@@ -9,13 +9,20 @@ from dataclasses import replace
 import paho.mqtt.client as paho
 import pytest
 
+from admin.cluster.formats import format_problem
+from admin.cluster.states import StateView
 from admin.stack import gateway, router, sink
 from admin.stack.data_folder import locked_data_folder
 from admin.stack.gateway import MqttAddress, gateway_part
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
+from contracts.kafka_topics import KafkaTopics
+from contracts.persisted_record import clients_of
 from edge.mqtt.packets import Will
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.settings_log import SettingsLog
 from tests.live.peers import eventually
 from tests.upgrade.release import FOURTH, LATEST, SECOND, Release
 from tests.upgrade.sessions import (
@@ -32,6 +39,7 @@ from tests.upgrade.sessions import (
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
 SECONDS = 180
+TOPICS = KafkaTopics()
 
 
 class Paho(paho.Client):
@@ -116,6 +124,19 @@ class Traffic:
         return [payload for at, payload in self.received[client_id] if at == topic]
 
 
+async def finish_upgrade(kafka):
+    command = [sys.executable, "-m", "admin", "cluster", "upgrade", "--kafka", kafka]
+    done = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True)
+    done.stderr = " ".join(done.stderr.split())
+    return done
+
+
+def listed_kinds(kafka):
+    """The last headers' names of the list records in one partition."""
+    records = RangeReader(kafka).records(TOPICS.persisted, 0, 0, Offsets(kafka).end(TOPICS.persisted, 0))
+    return {one.headers()[-1][0] for one in records if len(clients_of(one.key().decode())) > 1}
+
+
 @pytest.mark.parametrize(
     "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FOURTH, SECOND))]
 )
@@ -144,6 +165,8 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
         await traffic.subscribe(old.mqtt[0], "app-reader", "traffic/#")
         await traffic.subscribe(old.mqtt[1], "worker", "$share/workers/traffic/#")
         await traffic.subscribe(edge, "remote", "traffic/#")
+        for number in range(32):  # enough for lists of recipients
+            await traffic.subscribe((*old.mqtt, edge)[number % 3], f"fleet-{number}", "traffic/#")
         for address in old.mqtt:
             await running.enter_async_context(
                 peer(address, will=Will("traffic/will", address.node.encode(), 2))
@@ -172,9 +195,19 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
             await asyncio.to_thread(old.stop_part, name)
             await traffic.arrives(traffic.sent)
         for address in old.mqtt:
+            assert f"gateway {address.node}" in (await finish_upgrade(old.kafka)).stderr
             await asyncio.to_thread(old.stop_part, address.node)
             await start(gateway_part(address, old.kafka, old.store, SETTINGS), gateway.ROUTED)
             await traffic.arrives(traffic.sent)
+
+        log = await asyncio.to_thread(SettingsLog(old.kafka, TOPICS).read)
+        assert "sluicemq cluster upgrade" in format_problem(StateView.of(log.reports()))
+        assert not await asyncio.to_thread(listed_kinds, old.kafka)
+        assert (await finish_upgrade(old.kafka)).returncode == 0
+        async with asyncio.timeout(SECONDS):
+            while await asyncio.to_thread(listed_kinds, old.kafka) != {"event", "filter"}:
+                await traffic.arrives(traffic.sent + 20)
+        await traffic.arrives(traffic.sent)
 
         # The old edge acknowledges messages that only its spool has, and the new one must forward them.
         with relay.refusing():

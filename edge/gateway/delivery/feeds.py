@@ -51,7 +51,7 @@ class Feeds(Generic[FeedT]):
 
     def _sender(self, connection: Connection, log_name: str) -> Sender:
         find = partial(self._local.counting, connection)
-        return Sender(connection, log_name, self._counters, find, self._memory.writes)
+        return Sender(connection, log_name, self._counters, find, self._memory.writes, self._memory.decoder)
 
     def _requeuing(
         self, connection: Connection, declined: Callable[[Sequence[Message]], None]

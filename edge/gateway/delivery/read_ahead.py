@@ -6,7 +6,8 @@ from collections import deque
 from collections.abc import Callable
 
 from contracts.persisted_record import Message
-from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget
+from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
+from edge.gateway.delivery.decoding import Decoder
 from edge.gateway.delivery.large_writes import Claim, LargeWrites, claim_for
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
@@ -22,6 +23,7 @@ class ReadAhead:
         self.messages: deque[Message] = deque()
         self.size = 0
         """Their `memory_bytes`, which the feed keeps up to date."""
+        self.shared = SharedParts(budget)
         self.window = max_bytes
         """How many bytes the feed should read ahead."""
         self.requeuing: Requeuing | None = None
@@ -37,7 +39,7 @@ class ReadAhead:
 
     def charge(self) -> None:
         """Report its size, which may evict others."""
-        self._budget.charge(self, self.size)
+        self._budget.charge(self, self.size, self.shared.size)
 
     def pumped(self, sender: Sender, *, has_sent: bool) -> None:
         """The feed has sent all that it can."""
@@ -57,6 +59,7 @@ class ReadAhead:
         self._first_evicted = messages[0].offset, claim_for(messages[0])
         self.window = min(max(min(self.size, self.window) // 2, RESERVED_BYTES), self._max_bytes)
         self.messages.clear()
+        self.shared.clear()
         self.size = 0
         if self.requeuing is not None:
             self.requeuing.unsubscribed()  # it may, before they are back
@@ -66,6 +69,7 @@ class ReadAhead:
         """Its connection has ended. This also breaks the cycles with its feed, because full collections are rare."""
         self.requeuing, self._evicted = None, lambda _messages: None
         self.messages.clear()
+        self.shared.clear()
         self.size = 0
         self.charge()
 
@@ -76,3 +80,4 @@ class DeliveryMemory:
     def __init__(self, max_bytes: int, counters: Counters) -> None:
         self.read_ahead = ReadAheadBudget[ReadAhead](max_bytes // 4)
         self.writes = LargeWrites(max_bytes // 2, counters)
+        self.decoder = Decoder()

@@ -10,7 +10,6 @@ from functools import partial
 
 from msgspec import structs
 
-from contracts import publish_record
 from contracts.integration_session import POSITION_PROPERTY, position
 from contracts.persisted_record import MESSAGE_BYTES, Message, packet_id
 from contracts.retained_record import is_copy
@@ -19,8 +18,8 @@ from contracts.session_event import by_offset
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
-from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.connections.unsent import WRITE_BYTES
+from edge.gateway.delivery.decoding import Decoder, decode
 from edge.gateway.delivery.large_writes import Claim, LargeWrites
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from edge.gateway.matching.last_sent import LastSent
@@ -50,6 +49,7 @@ class Sender:
         counters: Counters,
         find: FindSubscriptions,
         writes: LargeWrites,
+        decoder: Decoder,
     ) -> None:
         """Prepare to send.
 
@@ -59,6 +59,7 @@ class Sender:
             counters: The gateway's.
             find: Looks up the client's subscriptions that match a message.
             writes: The node's.
+            decoder: The node's.
         """
         self.connection = connection
         self.client_id = connection.client_id
@@ -66,6 +67,7 @@ class Sender:
         self._counters = counters
         self._find = find
         self._writes = writes
+        self._decoder = decoder
         self._is_writing = False
         """Whether it has begun the message of its claim."""
         self._unwritten = 0
@@ -204,7 +206,8 @@ class Sender:
         if not matching and not was_sent:
             self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
-        record = publish_record.decode(message.topic.encode(), message.value, message.headers)
+        now, is_shared = self._loop.time(), message.is_listed and not self.sends_positions
+        record, outgoing = self._decoder.decode(message, now) if is_shared else decode(message, now)
         is_own = record.client_id == self.client_id
         if (history := self.connection.history) is not None:
             matching = _as_routed(history, message, matching, is_own, was_sent)
@@ -232,8 +235,6 @@ class Sender:
         )
         if is_behind and not was_sent:  # a lost node has left it out too
             return None
-        now = self._loop.time()
-        outgoing = outgoing_message(record, now, message.offset)
         if self.sends_positions:
             _add_position(outgoing, message)
         outcome = self.connection.core.deliver_as(
@@ -246,7 +247,8 @@ class Sender:
             dup=dup,
             now=now,
         )
-        outgoing.drop_content()  # the next connection would read it from the log
+        if not is_shared:
+            outgoing.drop_content()  # the next connection would read it from the log
         return outcome
 
 

@@ -18,6 +18,7 @@ from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionFold
 from contracts.persisted_record import EventKind
 from contracts.publish_record import PublishRecord, encode_headers
+from contracts.record_format import Sharing
 from contracts.session_event import (
     APPLICATION,
     NEVER,
@@ -42,6 +43,7 @@ from coordinator.shares.dispatch import SharedMessage, receiver
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Records
 from coordinator.subscriptions.groups import Member
+from kafkaio.recipient_lists import RecipientLists
 from stores.sql_limit import QueueLimit
 from tests.admin.backup.simulated_kafka import Partitions
 
@@ -50,6 +52,7 @@ DEVICES, APPLICATIONS, LAMP, DASHBOARD = RECEIVERS = "$share/devices/t", "$share
 SHARED_TOPIC = TOPICS.application_share("t")
 PARTITIONS = 2
 STEP_MS = 10
+LISTS = RecipientLists(PARTITIONS, lambda: Sharing(2, 3))
 
 
 def headers_at(qos):
@@ -148,7 +151,10 @@ class SimulatedCluster:
         for one in records * self.random.choice((1, 1, 2)):  # overlapping generations repeat
             headers = [*one.headers(), ("topic", b"t"), ("id", b"%d:%d" % (source, one.offset()))]
             for topic, key, filter in (
-                (TOPICS.persisted, LAMP, "t"),
+                *(
+                    (TOPICS.persisted, key, "t")
+                    for key in LISTS.targets([LAMP, *self.random.sample("abyz", 2)])
+                ),
                 (TOPICS.application(DASHBOARD), str(source), "t"),
                 (TOPICS.shares, DEVICES, DEVICES),
                 (SHARED_TOPIC, str(source), "t"),
@@ -254,7 +260,7 @@ class SimulatedCluster:
             partition = self._any_partition()
             fold = self._fold(partition, PartitionFold(self.store.partition_position(partition)))
             if fold.clients:
-                self.store.write(partition, fold.batch())
+                self.store.write(partition, fold.batch(smallest_body=1))
                 with (
                     self.store._writer.begin() as connection
                 ):  # a limit of 1 for members, who lose nothing by it
@@ -383,7 +389,9 @@ class SimulatedCluster:
 
     def _fold(self, partition, fold):
         for record in self.kafka.read(TOPICS.persisted, partition, fold.next_offset):
-            fold.take(decoded(record))
+            fold.take_all(
+                persisted_record.decode_all(record.offset(), record.key(), record.value(), record.headers())
+            )
         return fold
 
     def _log_event(self, key, kind, offsets=()):

@@ -54,7 +54,7 @@ def save(simulated, tmp_path, monkeypatch):
             (saving, "epoch_ms", lambda: simulated.now_ms),
             (saving, "_running_nodes", lambda _: ["n"] if pause is not rest else []),
             (saving, "await_router", lambda *_: simulated.route_all()),
-            (persisted, "_FOLDED_RECORDS", 7),
+            (persisted, "_FOLDED_BYTES", 5_000),
         ):
             monkeypatch.setattr(module, name, value)
         store = SimpleNamespace(

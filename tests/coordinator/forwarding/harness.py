@@ -13,6 +13,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.port import Log, Result
 from contracts.persisted_log import PartitionFold, Position, Repeats
+from contracts.record_format import Sharing
 from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.cursor import PersistedLogCursor, decode_record
 from coordinator.forwarding.outlets import Outlets
@@ -27,11 +28,13 @@ from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec
+from kafkaio.recipient_lists import Acknowledgement, RecipientLists
 from telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 from tests.links import FakeLink
 
 TOPICS = KafkaTopics()
+LISTS = RecipientLists(1, lambda: Sharing(2, 3))
 
 
 def run_inline(_executor, function, *args):
@@ -46,6 +49,8 @@ class World:
 
     recent_bytes = 30_000
     """Room for one or two dozen records, so that loads come both from memory and from the log."""
+    companions = ()
+    """Further recipients of `route`, which then writes lists."""
 
     def __init__(self, store):
         self.store, self.log, self.edges = store, [], []
@@ -99,7 +104,8 @@ class World:
         start = self._sources if first is None else first
         payloads = [b"%d" % number + bytes(padding) for number in range(start, start + count)]
         for number, payload in enumerate(payloads, start):
-            self.append(client_id.encode(), payload, message_headers((0, number), qos))
+            for target in LISTS.targets([client_id, *self.companions]):
+                self.append(target.encode(), payload, message_headers((0, number), qos))
         self._sources = max(self._sources, start + count)
         return payloads
 
@@ -109,8 +115,8 @@ class World:
     def sink(self, up_to=None):
         fold = PartitionFold(self.store.partition_position(0))
         for record in self.log[fold.next_offset : up_to]:
-            fold.take(decode_record(record))
-        self.store.write(0, fold.batch())
+            fold.take_all(decode_record(record))
+        self.store.write(0, fold.batch(smallest_body=1))
 
     def consume(self, topic):
         return [] if topic in self.held else self.in_transit.pop(topic, [])
@@ -147,7 +153,12 @@ class Edge:
         self.relay = Relay(services, TOPICS.of_attachments(1), world, forwarder if is_local else None)
         self.link = FakeLink(services, node=node, is_remote=not is_local)
         config = SimpleNamespace(
-            node=node, connection="unused", topics=TOPICS, max_queued=max_queued, max_queued_bytes=max_bytes
+            node=node,
+            connection="unused",
+            topics=TOPICS,
+            max_queued=max_queued,
+            max_queued_bytes=max_bytes,
+            delivery_buffer_bytes=memory,
         )
         context = SimpleNamespace(
             config=config, incarnation="boot", counters=self.counters, link=self.link, messages=self
@@ -175,11 +186,14 @@ class Edge:
         self.relay.heartbeat(0)
         self._take([Message(value=value) for value in self.world.consume(self.downlink)])
         appended, self.link.appended = self.link.appended, []
-        for record in appended:
-            assert record.connection_id == FakeConnection.id
-            result = self.result if record.log in self.fenced_logs else Result()
-            if result.error is None:
-                self.world.append(record.key, record.value, record.headers)
+        assert all(one.connection_id == FakeConnection.id for one in appended)
+        results = [(one, self.result if one.log in self.fenced_logs else Result()) for one in appended]
+        accepted = [
+            Acknowledgement(one.key, one.value, one.headers) for one, result in results if not result.error
+        ]
+        for merged, _ in LISTS.merge(accepted):
+            self.world.append(*merged)
+        for record, result in results:
             record.done(result)
 
     def change_coordinator(self):

@@ -40,8 +40,12 @@ def check_budgets(world, edge):
     at_edge = [buffer.unsent for buffer in edge.devices._buffers.values()]
     attachments = [one for some in world.forwarders[0]._clients.values() for one in some]
     for queues in (at_edge, [[entry[0] for entry in one._queue.values()] for one in attachments]):
-        sizes = sorted(sum(one.memory_bytes for one in queue) for queue in queues)
-        assert sum(sizes[:-1]) <= BUDGET + len(sizes) * RESERVED_BYTES
+        largest = max((sum(one.memory_bytes for one in queue) for queue in queues), default=0)
+        distinct = {id(one.value if one.digest else one.headers): one for queue in queues for one in queue}
+        assert (
+            sum(one.memory_bytes for one in distinct.values()) - largest
+            <= BUDGET + len(queues) * RESERVED_BYTES
+        )
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -53,15 +57,20 @@ async def test_nothing_is_lost_or_repeated_whatever_is_evicted_trimmed_or_moved(
     edge = Edge(world, max_queued=chance.choice([12, 1_000]), is_local=seed % 2, memory=4 * BUDGET)
     expected, received = ({name: [] for name in "abcdef"} for _ in range(2))
 
-    def publish(name, count):
+    def publish(name, count, *, is_connected=True):
         for _ in range(count):
             padding = chance.choice([0, 5_000, LARGE])
-            expected[name] += world.route(1, chance.choice([1, 2]), client_id=name, padding=padding)
+            others = [one for one in expected if one != name and (is_connected or len(expected[one]) < 15)]
+            world.companions = [one for one in others if seed > 2 and chance.random() < 0.3]
+            payloads = world.route(1, chance.choice([1, 2]), client_id=name, padding=padding)
+            for recipient in (name, *world.companions):
+                expected[recipient] += payloads
+            world.companions = world.companions[1:]  # another generation has other lists
             if chance.random() < 0.2:  # the router repeats one
                 world.route(1, first=int(chance.choice(expected[name]).rstrip(b"\0")), client_id=name)
 
     for name in expected:
-        publish(name, 15)
+        publish(name, 15 - len(expected[name]), is_connected=False)
     world.sink(chance.randrange(50, 150))
     clients = await connect(edge, expected, chance.choice([1, 3]))
     for _ in range(200):

@@ -234,6 +234,7 @@ async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed,
     chance, qos = Random(seed), 1 + seed % 2
     sources = [[client.publish], [client.dispatch], [client.publish, client.dispatch]][seed % 3]
     world = client.world
+    world.companions = "bd"[: (seed + keeps_offsets) % 3]
 
     async def do(*steps):
         for step in steps:
@@ -264,5 +265,6 @@ async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed,
         await client.leave()
     assert set(client.acknowledged.values()) == {1}
     assert [one for one in client.acknowledged if one in client.shared] == client.shared
-    assert await client.dropped() == len(set(client.plain) - client.acknowledged.keys())
+    of_companions = len(world.companions) * max(len(client.plain) - client.limit, 0)
+    assert await client.dropped() - of_companions == len(set(client.plain) - client.acknowledged.keys())
     assert client.world.store.overflows(0) == {}

@@ -7,7 +7,7 @@ from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_record import EventKind, encode_event
+from contracts.persisted_record import EventKind, encode_event, encode_list_key
 from contracts.routed_record import TOPIC, encode_id
 from sinks.persisted.records import COLUMNS
 from sluicemq.formats import headers as h
@@ -33,6 +33,13 @@ def message(offset: int, client: str = "c", value: bytes = b"x") -> Row:
 def event(offset: int, kind: EventKind, *offsets: int, client: str = "c") -> Row:
     value, headers = encode_event(kind, offsets)
     return row(offset, client.encode(), value, headers)
+
+
+def listed(*rows: Row) -> Row:
+    """One record in place of a message or an acknowledgement of each client."""
+    is_event = len(rows[0]["headers"]) == 1
+    value = b"[%b]" % b",".join(one["value"] for one in rows) if is_event else rows[0]["value"]
+    return {**rows[0], "key": encode_list_key([one["key"] for one in rows], 7), "value": value}
 
 
 def row(offset: int, key: bytes | None, value: bytes | None, headers: h.Headers | None) -> Row:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import json
 import random
 from collections import Counter
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 import pytest
 
 from contracts.persisted_log import PartitionFold
-from contracts.persisted_record import EVENT, EventKind, Message, decode
+from contracts.persisted_record import EVENT, EventKind, Message, decode_all
 from contracts.probe_record import is_answer
 from contracts.retained_record import COPIES
-from contracts.routed_record import RULES, TOPIC, encode_id
+from contracts.routed_record import RULES, TOPIC, decode_route, encode_id
 from sinks.outcomes import decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.cancelling import cancel_acknowledged
@@ -22,7 +22,7 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
 from telemetry.drop_ranking import DropRanking
-from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, message, row
+from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
 
 CLIENTS = ("a", "b", "gerät")
 FILTERS = ("t", "t", "t/#", "$share/g/t", "$share/h/t")
@@ -49,6 +49,13 @@ def unusual(rng, offset, earlier) -> Row:
             row(offset, b"a", json.dumps([earlier, 0]).encode(), [(EVENT, b"received")]),
             row(offset, b"a", b"[%d]" % earlier, [*acked, ("extra", b"")]),
             row(offset, None, b"[%d]" % earlier, acked),
+            *(routed(offset, key=key) for key in (b"\0", b"\0\0", b"\0a\0\x001", b"\0a\0\xff\x001")),
+            *(
+                row(offset, b"\0a\0b\x001", value, acked)
+                for value in (b"[1]", b"[[1]]", b"[[],[%d]]" % earlier)
+            ),
+            row(offset, b"\0a\0b\x001", b"[[1],[1]]", [(EVENT, b"cleared")]),
+            routed(offset, key=b"\x001", id=b"0:999", filter=PROBE_KEY.encode()),
         ]
     )
 
@@ -57,6 +64,7 @@ def random_log(rng: random.Random) -> list[Row]:
     """Fan-out, overlapping filters, replays, QoS 2, late and foreign acknowledgements, clean starts and gaps."""
     rows, offset, sources, recent = [], 0, Counter(), [(0, "a")]
     oddness = rng.choice((0, 0, 0.02, 0.2))
+    lists = rng.choice((0, 0, 0.05, 0.5))
     for _ in range(rng.randrange(1, 250)):
         offset += rng.choice((1, 1, 1, 3))
         client, dice = rng.choice(CLIENTS), rng.random()
@@ -69,6 +77,9 @@ def random_log(rng: random.Random) -> list[Row]:
             id, filter = encode_id(source, sources[source]), rng.choice(FILTERS).encode()
             rows.append(routed(offset, client.encode(), b"t", id, filter, [(h.QOS, b"1")] * rng.randrange(3)))
             recent.append((offset, client))
+            if rng.random() < lists:
+                recent.append((offset, other := rng.choice(CLIENTS)))
+                rows[-1] = listed(rows[-1], message(offset, other))
         elif dice < 0.56:
             rows.append(
                 event(offset, EventKind.DROPPED, rng.choice(recent)[0], rng.randrange(9), client=client)
@@ -79,6 +90,8 @@ def random_log(rng: random.Random) -> list[Row]:
                 chosen += range(offset, offset + 5)
             kind = EventKind.RECEIVED if rng.random() < 0.25 else EventKind.ACKED
             rows.append(event(offset, kind, *chosen or [0], client=client))
+            if others := rng.choices(recent[-12:], k=rng.randrange(3)):
+                rows[-1] = listed(rows[-1], *(event(offset, kind, at, client=owner) for at, owner in others))
         else:
             rows.append(event(offset, EventKind.CLEARED, client=client))
     return rows
@@ -89,9 +102,11 @@ def plain_fold(start, rows, counts):
     for one in rows:
         headers = [(header["key"], header["value"]) for header in one["headers"] or ()]
         try:
-            if not is_answer(headers):
-                fold.take(record := decode(one["offset"], one["key"], one["value"], headers))
-                counts["messages"] += isinstance(record, Message)
+            if is_answer(headers):
+                fold.repeats.passed((marker := decode_route(headers)).partition, marker.offset)
+            else:
+                fold.take_all(records := decode_all(one["offset"], one["key"], one["value"], headers))
+                counts["messages"] += sum(isinstance(record, Message) for record in records)
         except RecordError:
             counts["unreadable"] += 1
         fold.skip_to(one["offset"] + 1)
@@ -113,9 +128,13 @@ class RecordingStore:
         self.batches.append(batch)
         return 0
 
+    def sweep(self, _partition):
+        pass
+
 
 def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch) -> None:
     """A store applies its limits, expiry and fencing to these, so it gives the same result too."""
+    monkeypatch.setattr("sinks.persisted.look_ahead.MAX_BYTES", 0)
     for seed in range(200):
         rng, store, counts, expected = random.Random(seed), RecordingStore(), Counter(), Counter()
         monkeypatch.setattr(folding, "_opened", lambda _settings, store=store: store)
@@ -129,7 +148,7 @@ def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch) -> No
         for written in store.batches:
             span = range(position.next_offset if position else 0, written.position.next_offset)
             plain = plain_fold(position, [one for one in rows if one["offset"] in span], expected)
-            assert written == plain, seed
+            assert replace(written, smallest_body=None) == plain, seed
             assert all(list(one.added) == sorted(one.added) for one in written.clients.values()), seed
             position = written.position
         assert position.next_offset == rows[-1]["offset"] + 1, seed
@@ -138,13 +157,13 @@ def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch) -> No
 
 @pytest.mark.parametrize("kinds", [[EventKind.ACKED], [EventKind.RECEIVED, EventKind.ACKED]])
 def test_acknowledged_messages_are_not_decoded(kinds) -> None:
-    rows = [routed(0, filter=PROBE_KEY.encode()), event(1, EventKind.CLEARED)]
+    rows = [routed(0, key=b"\x001", filter=PROBE_KEY.encode()), event(1, EventKind.CLEARED)]
     for at in range(10, 3_010, 3):
         rows += [message(at), *(event(at + 1 + index, kind, at) for index, kind in enumerate(kinds))]
-    *_, batch = arrow(rows, len(rows))
+    _marker, batch = folding._steps(arrow(rows, len(rows)), 0)
     remainder = cancel_acknowledged(batch, PartitionFold(None))
     # The last message is the next deduplication state.
-    assert (remainder.cancelled, len(remainder.records)) == (999, 3 + len(kinds))
+    assert (remainder.cancelled, len(remainder.records)) == (999, 2 + len(kinds))
 
 
 def test_a_long_log_with_a_replay_is_one_transaction(monkeypatch) -> None:

@@ -14,9 +14,10 @@ from sinks.outcomes import Outcome, WriteFailure, decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.store import StoreSettings
+from sluicemq.formats.message_table import PROBE_KEY
 from stores import Store, StoreUnavailableError
 from telemetry.drop_ranking import DropRanking
-from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, message, row
+from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
 
 
 @pytest.fixture
@@ -146,3 +147,24 @@ def test_large_messages_go_in_several_transactions(
         healthy += [message(offset, value=b"x" * 300), event(offset + 1, EventKind.ACKED, offset)]
     assert fold(settings, healthy).counters.operations <= one
     assert held(store) == list(range(10))
+
+
+def test_a_broadcast_is_stored_only_for_those_who_do_not_acknowledge_it(settings, store):
+    lists = [[f"d{part}-{number}" for number in range(1_000)] for part in range(12)]
+    image = message(0, value=bytes(100_000))
+    rows = [
+        listed(*({**image, "offset": at, "key": name.encode()} for name in names))
+        for at, names in enumerate(lists)
+    ]
+    [early] = fold_partitions(arrow(rows, 5), FoldTask(settings, {}, may_wait=True))
+    assert decode_outcome(early.to_pylist()[0]).trouble is WriteFailure.TOO_EARLY
+    assert store.partition_position(PARTITION) is None
+    for kind in (EventKind.RECEIVED, EventKind.ACKED):
+        for at, names in enumerate(lists):
+            rows.append(listed(*(event(len(rows), kind, at, client=name) for name in names[1:])))
+    marker = [("topic", b"t"), ("id", b"0:9"), ("filter", PROBE_KEY.encode())]
+    counters = fold(settings, [*rows, row(len(rows), b"\x001", b"", marker)], cut=5).counters
+    assert (counters.messages, counters.stored) == (12_000, 12)
+    assert [held(store, names[0]) for names in lists] == [[at] for at in range(12)]
+    assert counters.operations < 100
+    assert store.partition_position(PARTITION).repeats == '{"marks":{"0":1},"seen":{}}'

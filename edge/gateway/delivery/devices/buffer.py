@@ -64,7 +64,7 @@ class Buffer:
         self._max_messages = max(min(max_messages, WINDOW_MESSAGES), in_flight)
         self._bytes = self._freed_messages = self._freed_bytes = 0
 
-    def attach(self, complete: int) -> tuple[Attach, Credit]:
+    def attach(self, complete: int, payload_cache: int) -> tuple[Attach, Credit]:
         """The commands that attach it to a new stream; `complete` is from the last page of the previous one."""
         resume, sent, most_unknown = None, self._sent or (), self._max_messages if self._sent is None else 0
         if (backlog := self.backlog) is not None:
@@ -87,6 +87,7 @@ class Buffer:
                 counts_memory=True,
                 is_repeated=is_repeated,
                 asked_at_ms=epoch_ms(),
+                payload_cache=payload_cache,
             ),
             Credit(self.client_id, self._max_messages - len(self.sizes), self._max_bytes - self._bytes),
         )
@@ -107,6 +108,7 @@ class Buffer:
             self._received = received
         while self.unsent and self.unsent[0].offset < delivery.cleared:
             self.ahead.size -= self.sizes[self.unsent[0].offset]
+            self.ahead.shared.remove(self.unsent[0].offset)
             self.free(self.unsent.popleft().offset)
         for message, _ in delivery.messages:
             advance_offsets(self.backlog.deduplication, message)
@@ -118,12 +120,14 @@ class Buffer:
             else:
                 self.unsent.append(message)
                 self.ahead.size += size
+                self.ahead.shared.add(message)
 
     def decline(self, offset: int) -> None:
         """A message that has left `unsent` returns to its share group."""
         self._declined = self._declined or BitMap64()
         self._declined.add(offset)
         self.ahead.size -= self.sizes.get(offset, 0)
+        self.ahead.shared.remove(offset)
         self.free(offset)
 
     def free(self, offset: int) -> None:

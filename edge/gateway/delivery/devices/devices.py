@@ -15,6 +15,7 @@ from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.devices.streams import Streams
+from edge.gateway.delivery.devices.turns import Turns
 from edge.gateway.delivery.feeds import Feeds
 from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.matching.local import LocalSubscriptions
@@ -38,6 +39,7 @@ class Devices(Feeds[Feed]):
         self._topic = context.config.topics.persisted
         self._limits = context.config.max_queued, context.config.max_queued_bytes
         self._acknowledgements = Acknowledgements(context.link)
+        self._turns = Turns(self.pump)
         self._attachments = count()
         self._buffers: dict[Connection, Buffer] = {}
         self._waiting: dict[Connection, tuple[Callable[[], None], asyncio.TimerHandle]] = {}
@@ -108,7 +110,11 @@ class Devices(Feeds[Feed]):
 
     def _changed(self, connection: Connection) -> None:
         if feed := self._feeds.get(connection):
-            feed.pump()
+            unsent = self._buffers[connection].unsent
+            if unsent and unsent[-1].is_listed and not connection.has_initial_messages:
+                self._turns.add(connection)
+            else:
+                feed.pump()
         elif waiting := self._waiting.pop(connection, None):
             ready, timer = waiting
             timer.cancel()

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from contracts.link import messages
 from contracts.link.forwarding import RESET, Command, Detach, Frame, Page, StreamRequest
+from contracts.link.pages import decode_page
 from contracts.link.port import Link
+from contracts.shared_payloads import RecentlyUsed
 from edge.gateway.delivery.devices.buffer import Buffer
 from sluicemq.formats.errors import RecordError
 
@@ -21,7 +22,8 @@ _OFFSET_CHARACTERS = 3
 class Stream:
     """Batches commands, checks the order of frames, and reopens itself after a gap."""
 
-    def __init__(self, link: Link, partition: int) -> None:
+    def __init__(self, link: Link, partition: int, payloads: RecentlyUsed[bytes]) -> None:
+        self._payloads = payloads
         self.buffers: dict[int, Buffer] = {}
         """By attachment."""
         self.complete = 0
@@ -40,7 +42,7 @@ class Stream:
             self._characters += (
                 _OFFSET_CHARACTERS * len(buffer.backlog.deduplication) + len(buffer.backlog.offsets) // 4
             )
-        for command in buffer.attach(self.complete):
+        for command in buffer.attach(self.complete, self._payloads.max_bytes):
             self.send(command)
 
     def detach(self, buffer: Buffer) -> None:
@@ -87,10 +89,13 @@ class Stream:
     def _assemble(self) -> Page | None:
         data, self._fragments = b"".join(self._fragments), []
         try:
-            return messages.decode(Page, data)
+            return decode_page(data, self._payloads, self._client_of)
         except RecordError as error:
             self._reopen(str(error))
             return None
+
+    def _client_of(self, attachment: int) -> str:
+        return buffer.client_id if (buffer := self.buffers.get(attachment)) else ""
 
     def _reopen(self, reason: str) -> None:
         log.info(

@@ -10,6 +10,7 @@ from contracts.link.forwarding import Frame, GetPersistedPartitions, PersistedPa
 from contracts.link.messages import CoordinatorChanged
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
+from contracts.shared_payloads import RecentlyUsed
 from contracts.shared_record import SOURCES
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.devices.buffer import Buffer
@@ -29,6 +30,7 @@ class Streams:
         self._link, self._context, self._counters = context.link, context, context.counters
         self._deduplication, self._tracing = deduplication, tracing
         self._partitions = 0
+        self._payloads = RecentlyUsed[bytes](context.config.delivery_buffer_bytes // 4)
         self._streams: dict[int, Stream] = {}
         self._listeners: dict[Buffer, Callable[[], None]] = {}
         self._link.listen(Frame, self._receive)
@@ -70,7 +72,7 @@ class Streams:
     def _stream_of(self, buffer: Buffer) -> Stream:
         partition = partition_of(encode_key(buffer.client_id), self._partitions)
         if partition not in self._streams:
-            self._streams[partition] = Stream(self._link, partition)
+            self._streams[partition] = Stream(self._link, partition, self._payloads)
         return self._streams[partition]
 
     def _announce(self, _event: CoordinatorChanged) -> None:

@@ -72,7 +72,9 @@ class PersistedLog:
         )
 
     def append(self, key, value, headers):
-        one = persisted_record.decode(self._end, key, value, headers)
+        if self._end % 2 and headers[0][0] != persisted_record.EVENT:
+            key = persisted_record.encode_list_key([b"another", key], 0)
+        one = persisted_record.decode_all(self._end, key, value, headers)[-1]
         self._end += 1
         if isinstance(one, persisted_record.Event):
             self._queues[one.client_id].apply(one)

@@ -71,7 +71,7 @@ class Setting:
         connection = cast(Connection, self.client)
         self.progress_reporter = ProgressReporter(self._notify)
         self.feed = ApplicationFeed(
-            Sender(connection, "app", self.counters, self.client.find, memory.writes), "connection",
+            Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,
         )  # fmt: skip

@@ -1,0 +1,114 @@
+"""Encodes pages so that a stream carries a broadcast once, and not once for each recipient (I25). No I/O.
+
+A page has a list record's message once. Recipients that are slower or connect later get other pages, so an edge also
+keeps the latest shared payloads. If it lacks one after all, it opens a new stream, which sends that payload again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from contracts.link import messages
+from contracts.link.forwarding import Delivery, Page
+from contracts.persisted_record import MESSAGE_BYTES, Message
+from contracts.shared_payloads import SMALLEST_PAYLOAD, RecentlyUsed
+from sluicemq.formats.errors import RecordError
+
+_ENCODING_BYTES = 135  # per message: field names and numbers
+_SHARED_DISCOUNT = 16  # or a large message would fill each page before its second recipient
+_MAX_CACHE = 256 << 20  # whatever an edge reports
+
+
+class PageWriter:
+    """The forwarder's end of one stream. For each page, call `add` with its messages, then `encode` or `reset`."""
+
+    def __init__(self) -> None:
+        self._sent = RecentlyUsed[bool](0)
+        self._indexes: dict[int, int] = {}
+        """By the `id` of a message's headers."""
+        self._shared: list[tuple[Message, int | None]] = []
+        self._payloads: dict[bytes, bytes] = {}
+
+    def use_cache(self, size: int) -> None:
+        """Take `Attach.payload_cache`. Half is left to other streams, which mostly carry the same payloads."""
+        self._sent.max_bytes = min(size, _MAX_CACHE) // 2
+
+    def add(self, message: Message, at_ms: int | None) -> int:
+        """Returns how much of the page a message takes."""
+        size = message.memory_bytes - MESSAGE_BYTES
+        if not ((message.is_listed or message.digest) and self._sent.max_bytes):
+            return _ENCODING_BYTES + size
+        if id(message.headers) in self._indexes:
+            return _ENCODING_BYTES
+        if digest := message.digest:
+            if digest in self._payloads or self._sent.get(digest):
+                size -= len(message.value)
+            else:
+                self._payloads[digest] = message.value
+            self._sent.use(digest, True, max(len(message.value), SMALLEST_PAYLOAD))
+            message = replace(message, value=b"")
+        self._indexes[id(message.headers)] = len(self._shared)
+        self._shared.append((message, at_ms))
+        return _ENCODING_BYTES + size // _SHARED_DISCOUNT
+
+    def encode(self, page: Page) -> bytes:
+        """End a page that goes through Kafka."""
+        if self._shared:
+            deliveries = list(map(self._with_references, page.deliveries))
+            page = replace(page, deliveries=deliveries, shared=self._shared, payloads=self._payloads)
+        self.reset()
+        return messages.encode(page)
+
+    def reset(self) -> None:
+        """End a page that stays in this process."""
+        self._indexes, self._shared, self._payloads = {}, [], {}
+
+    def _with_references(self, delivery: Delivery) -> Delivery:
+        own, references = [], []
+        for entry in delivery.messages:
+            if (index := self._indexes.get(id(entry[0].headers))) is None:
+                own.append(entry)
+            else:
+                references.append(index)
+        return replace(delivery, messages=own, references=tuple(references))
+
+
+def decode_page(data: bytes, cache: RecentlyUsed[bytes], client_of: Callable[[int], str]) -> Page:
+    """The page as it was before `PageWriter.encode`.
+
+    Args:
+        data: The encoded page.
+        cache: The edge's payloads, from all its streams.
+        client_of: The client id of an attachment.
+
+    Raises:
+        RecordError: It is malformed, or the cache no longer has one of its payloads.
+    """
+    page = messages.decode(Page, data)
+    if not page.shared:
+        return page
+    shared = [(_with_payload(message, page, cache), at_ms) for message, at_ms in page.shared]
+    for message, _ in shared:  # afterwards, because this evicts others
+        if message.digest:
+            cache.use(message.digest, message.value, max(len(message.value), SMALLEST_PAYLOAD))
+    for delivery in page.deliveries:
+        client_id, is_mixed = client_of(delivery.attachment), bool(delivery.messages)
+        try:
+            for index in delivery.references:
+                message, at_ms = shared[index]
+                delivery.messages.append((replace(message, client_id=client_id), at_ms))
+        except IndexError:
+            raise RecordError("a page refers to a message that it does not have") from None
+        if is_mixed:
+            delivery.messages.sort(key=lambda entry: entry[0].offset)
+    return page
+
+
+def _with_payload(message: Message, page: Page, cache: RecentlyUsed[bytes]) -> Message:
+    if not message.digest:
+        return message
+    if (payload := cache.get(message.digest) or page.payloads.get(message.digest)) is None:
+        raise RecordError("a page refers to a payload that this node no longer has")
+    return replace(message, value=payload)

@@ -1,0 +1,52 @@
+"""Tells a running component when its cluster begins to write format 2 (`contracts.record_format`)."""
+
+from __future__ import annotations
+
+import logging
+import threading
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.record_format import Sharing, sharing_in
+from kafkaio.settings_log import SettingsLog
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
+
+log = logging.getLogger(__name__)
+
+_INTERVAL = 10.0  # seconds; only a cluster in the middle of an upgrade is asked more than once
+
+
+class FormatWatch:
+    """Format 1 is always safe to write, so nothing waits for the answer."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, known: Sharing | None = None) -> None:
+        self._sharing = known
+        self._log = SettingsLog(kafka, topics)
+        self._stopping = threading.Event()
+
+    def sharing(self) -> Sharing | None:
+        """None until the step is known to be taken. Any thread may call it."""
+        return self._sharing
+
+    def start(self) -> None:
+        """Ask in a thread, now and then again, until the step is taken."""
+        if self._sharing is None:
+            threading.Thread(target=self._run, name="format-watch", daemon=True).start()
+
+    def stop(self) -> None:
+        """Ask no more."""
+        self._stopping.set()
+
+    def _run(self) -> None:
+        has_warned = False
+        while True:
+            try:
+                self._sharing = sharing_in(self._log.read().settings)
+            except KafkaAccessError as error:
+                if not has_warned:
+                    log.warning("Broadcasts are copied for each device. %s", error)
+                has_warned = True
+            except KafkaNotReadyError as error:
+                log.debug("%s", error)  # the health checks report an outage
+            if self._sharing is not None or self._stopping.wait(_INTERVAL):
+                return

@@ -1,0 +1,43 @@
+"""When status asks for `sluicemq cluster upgrade`, and who prevents it."""
+
+from dataclasses import replace
+
+import pytest
+
+from admin.cluster.formats import format_problem, old_components
+from admin.cluster.states import StateView
+from contracts.record_format import Sharing
+from contracts.state_record import (
+    ARCHIVE_SINK,
+    EDGE,
+    SESSION_SINK,
+    GatewayState,
+    RouterState,
+    SinkState,
+    encode,
+)
+
+NOW = 1_000_000
+OLD = GatewayState("old", NOW, 5, "boot", 1)
+
+
+@pytest.mark.parametrize(
+    ("other", "blocks", "loses"),
+    [
+        (OLD, True, True),
+        (replace(OLD, at_ms=1), True, False),
+        (replace(OLD, is_stopped=True), False, False),
+        (replace(OLD, role=EDGE), False, False),
+        (RouterState(NOW, 5, "boot", 1, "standby", router_id="r"), True, True),
+        (SinkState(SESSION_SINK, NOW, 5, 1, "running"), True, True),
+        (SinkState(ARCHIVE_SINK, NOW, 5, 1, "running"), False, False),
+    ],
+)
+def test_an_old_component_before_and_after_the_step(other, blocks, loses):
+    view = StateView(wall_clock=lambda: NOW / 1_000)
+    for state in (replace(OLD, node="new", record_format=2), other):
+        view.take(*encode(state), is_new=False)
+    assert bool(old_components(view)) == blocks
+    assert ("sluicemq cluster upgrade" in (format_problem(view) or "")) != blocks
+    view.take(*Sharing().recorded_by("test").encode(), is_new=False)
+    assert bool(format_problem(view)) == loses

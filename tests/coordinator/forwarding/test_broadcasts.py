@@ -1,0 +1,68 @@
+"""A broadcast crosses a downlink once, and other clients pass it (I25)."""
+
+import pytest
+
+from contracts.record_format import Sharing
+from edge.gateway.delivery.devices import turns
+from kafkaio.recipient_lists import RecipientLists
+from tests.coordinator.forwarding import harness
+from tests.coordinator.forwarding.harness import Edge
+from tests.coordinator.forwarding.test_memory import connect, read
+
+FLEET = [f"d{number}" for number in range(60)]
+
+
+@pytest.fixture(autouse=True)
+def long_lists(world, monkeypatch):
+    monkeypatch.setattr(harness, "LISTS", RecipientLists(1, lambda: Sharing(2, 25)))
+    world.companions = FLEET
+
+
+async def drain(edge, clients):
+    received = []
+    for edge.client in clients.values():
+        received.append(await edge.drain())
+    return received
+
+
+def forwarded(edge):
+    return sum(len(one.value) for one in edge.world.written if one.topic == edge.downlink)
+
+
+@pytest.mark.parametrize("source", ["live", "log", "store"])
+async def test_devices_that_read_at_different_times_share_one_transfer(world, source):
+    edge = Edge(world, max_bytes=300_000, memory=8 << 20)
+    world.budget.max_bytes = 2 << 20
+    clients = await connect(edge, FLEET, 1) if source == "live" else {}
+    chunks = world.route(4, padding=200_000)
+    if source == "store":
+        world.sink()
+    assert await drain(edge, clients or await connect(edge, FLEET, 1)) == [chunks] * len(FLEET)
+    assert forwarded(edge) < 5 * 200_000
+    assert next(edge.devices._attachments) == len(FLEET), "a queue was evicted"
+    assert (world.budget.total, edge.memory.read_ahead.total) == (0, 0)
+
+
+@pytest.mark.parametrize("is_old", [False, True], ids=["evicted by other streams", "an edge of 0.4.0"])
+async def test_an_edge_without_the_payload_gets_it_again(world, edge, is_old):
+    cache, chunks = edge.devices._streams._payloads, world.route(1, padding=100_000)
+    if is_old:
+        cache.max_bytes = 0
+    for name in FLEET[:3]:
+        assert await drain(edge, await connect(edge, [name])) == [chunks]
+        cache.use(name.encode(), b"", cache.max_bytes)
+    assert forwarded(edge) // 100_000 == 3
+
+
+async def test_a_later_message_for_one_client_passes_a_broadcast(world, edge, monkeypatch):
+    monkeypatch.setattr(turns, "_SLICE", -1)
+    monkeypatch.setattr("coordinator.forwarding.stream.PAGE_BYTES", 1_000)
+    clients = await connect(edge, [*FLEET, "bystander"])
+    broadcasts = world.route(3)
+    world.companions = ()
+    own = world.route(1, client_id="bystander")
+    await world.run(5)
+    assert read(edge, clients.pop("bystander")) == own
+    assert sum(bool(one.core.in_flight) for one in clients.values()) < 5
+    await world.run(200)
+    assert await drain(edge, clients) == [broadcasts] * len(FLEET)
