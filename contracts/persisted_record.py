@@ -74,7 +74,7 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     offset: int
     """Its offset in its partition of `tbmq.msg.persisted`: its identity for the client."""
     client_id: str
-    """The recipient."""
+    """The recipient. Forwarders and edges use the first recipient's message for a whole list."""
     source_partition: int
     """Partition of the publish in `tbmq.msg.all`."""
     source_offset: int
@@ -209,7 +209,7 @@ def decode_all(
 ) -> Sequence[Message | Event]:
     """Decode the record at an offset, for each of its clients. Raises as `decode` does.
 
-    With `wanted`, other clients of a list may be left out. A message keeps its first, which deduplication has to see.
+    With `wanted`, a list's message is only for those and for its first client, which deduplication has to see.
     """
     if not key or key[0]:
         return (decode(offset, key, value, headers),)
@@ -224,11 +224,11 @@ def decode_all(
             for client_id, offsets in zip(
                 clients, _listed_offsets(first.kind, value, len(clients)), strict=True
             )
-            if wanted is None or client_id in wanted
         ]
     digest = digest_of(first.value) if len(first.value) >= SMALLEST_PAYLOAD else b""
     first = replace(with_digest(first, digest), is_listed=True)
-    return [first, *(replace(first, client_id=one) for one in clients[1:] if wanted is None or one in wanted)]
+    others = clients[1:] if wanted is None else filter(wanted.__contains__, clients[1:])
+    return [first, *(replace(first, client_id=one) for one in others)]
 
 
 def with_digest(message: Message, digest: bytes) -> Message:

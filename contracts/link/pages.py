@@ -6,8 +6,6 @@ keeps the latest shared payloads. If it lacks one after all, it opens a new stre
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from msgspec.structs import replace
 
 from contracts.link import messages
@@ -17,6 +15,7 @@ from contracts.shared_payloads import SMALLEST_PAYLOAD, RecentlyUsed
 from sluicemq.formats.errors import RecordError
 
 _ENCODING_BYTES = 135  # per message: field names and numbers
+_REFERENCE_BYTES = 500  # it takes one or two, but a page should also take only a few milliseconds
 _SHARED_DISCOUNT = 16  # or a large message would fill each page before its second recipient
 _MAX_CACHE = 256 << 20  # whatever an edge reports
 
@@ -37,11 +36,11 @@ class PageWriter:
 
     def add(self, message: Message, at_ms: int | None) -> int:
         """Returns how much of the page a message takes."""
+        if id(message.headers) in self._indexes:
+            return _REFERENCE_BYTES
         size = message.memory_bytes - MESSAGE_BYTES
         if not ((message.is_listed or message.digest) and self._sent.max_bytes):
             return _ENCODING_BYTES + size
-        if id(message.headers) in self._indexes:
-            return _ENCODING_BYTES
         if digest := message.digest:
             if digest in self._payloads or self._sent.get(digest):
                 size -= len(message.value)
@@ -75,13 +74,12 @@ class PageWriter:
         return replace(delivery, messages=own, references=tuple(references))
 
 
-def decode_page(data: bytes, cache: RecentlyUsed[bytes], client_of: Callable[[int], str]) -> Page:
-    """The page as it was before `PageWriter.encode`.
+def decode_page(data: bytes, cache: RecentlyUsed[bytes]) -> Page:
+    """The page as it was before `PageWriter.encode`, with one message for all recipients of a list.
 
     Args:
         data: The encoded page.
         cache: The edge's payloads, from all its streams.
-        client_of: The client id of an attachment.
 
     Raises:
         RecordError: It is malformed, or the cache no longer has one of its payloads.
@@ -94,11 +92,9 @@ def decode_page(data: bytes, cache: RecentlyUsed[bytes], client_of: Callable[[in
         if message.digest:
             cache.use(message.digest, message.value, max(len(message.value), SMALLEST_PAYLOAD))
     for delivery in page.deliveries:
-        client_id, is_mixed = client_of(delivery.attachment), bool(delivery.messages)
+        is_mixed = bool(delivery.messages)
         try:
-            for index in delivery.references:
-                message, at_ms = shared[index]
-                delivery.messages.append((replace(message, client_id=client_id), at_ms))
+            delivery.messages.extend(map(shared.__getitem__, delivery.references))
         except IndexError:
             raise RecordError("a page refers to a message that it does not have") from None
         if is_mixed:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 
+from msgspec.structs import replace
 from pyroaring import BitMap64
 
 from contracts.client_offsets import advance_offsets
@@ -31,6 +32,8 @@ class Attachment:
     def __init__(self, attach: Attach, budget: ReadAheadBudget[Attachment]) -> None:
         resume = attach.resume
         self.client_id = attach.client_id
+        self.deferred: list[tuple[Message, int | None]] = []
+        """Live messages of lists, which it takes before its next record or delivery."""
         self.is_closed = False
         self.is_reading = resume is None
         """Whether it waits for a read; initially, for that of its backlog."""
@@ -48,6 +51,7 @@ class Attachment:
         self.byte_credit = self._message_credit = 0
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
         self._counts_memory = attach.counts_memory
+        self._reads_lists = attach.payload_cache > 0
         self._id = attach.attachment
         self._budget = budget
         self._shared, self._held_shared = SharedParts(budget), SharedParts(budget)
@@ -74,7 +78,7 @@ class Attachment:
 
     def close(self) -> None:
         """Free its memory, and end its reads."""
-        self.is_closed = True
+        self.is_closed, self.deferred = True, []
         self.evict()
         self._charge()
 
@@ -193,6 +197,8 @@ class Attachment:
 
     def take(self, record: Message | Event, at_ms: int | None) -> bool:
         """Take the client's next record; returns whether a delivery is due."""
+        if self.deferred:
+            self._take_deferred()
         if self._held is not None:
             self._held.append((record, at_ms))
             self._held_bytes += memory_of((record,))
@@ -208,6 +214,18 @@ class Attachment:
         # Even without credit: the page's source offsets keep a later subscription from getting this message.
         return True
 
+    def take_listed(self, entry: tuple[Message, int | None], *, may_defer: bool) -> None:
+        """As `take`. A delivery is always due."""
+        if may_defer and self._is_following and not (self.is_reading or self._queue or self._unread):
+            self.deferred.append(entry)
+        else:
+            self.take(*entry)
+
+    def _take_deferred(self) -> None:
+        deferred, self.deferred = self.deferred, []
+        for entry in deferred:
+            self.take(*entry)
+
     def grant(self, credit: Credit) -> None:
         """Allow more messages to be sent."""
         self._message_credit += credit.messages
@@ -215,16 +233,28 @@ class Attachment:
 
     def delivery(self, room: int, writer: PageWriter) -> tuple[Delivery, int]:
         """Dequeue about `room` bytes, as far as the credit allows. Also returns the room that is left."""
-        messages = []
-        while room > 0 and self._queue and self._message_credit > 0 and self.byte_credit > 0:
-            _, (message, at_ms) = self._queue.popitem(False)
-            size = message.memory_bytes
-            messages.append((message, at_ms))
-            self._bytes -= size
-            self.byte_credit -= size if self._counts_memory else len(message.value)
+        messages, deferred, first = [], iter(self.deferred), max(self.next_offset, self._cleared)
+        while room > 0 and self._message_credit > 0 and self.byte_credit > 0:
+            if self._queue:
+                offset, entry = self._queue.popitem(False)
+                self._bytes -= entry[0].memory_bytes
+                self._shared.remove(offset)
+            elif (listed := next(deferred, None)) is None:
+                break
+            elif listed[0].offset >= first and advance_offsets(self._deduplication, listed[0]):
+                entry = listed
+            else:
+                continue
+            message, at_ms = entry
+            messages.append(
+                entry if self._reads_lists else (replace(message, client_id=self.client_id), at_ms)
+            )
+            self.byte_credit -= message.memory_bytes if self._counts_memory else len(message.value)
             self._message_credit -= 1
-            self._shared.remove(message.offset)
             room -= writer.add(message, at_ms)
+        if self.deferred:
+            self.deferred = list(deferred)
+            self._take_deferred()
         self._charge()
         summary, self._summary = self._summary, None
         if summary is not None:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from contracts import persisted_record, probe_record
 from contracts.client_offsets import client_offsets
 from contracts.persisted_log import Position, Repeats
-from contracts.persisted_record import Event, Message
+from contracts.persisted_record import Event, Message, clients_of
 from contracts.retained_record import is_copy
 from contracts.routed_record import decode_route
 from contracts.shared_record import SOURCES
@@ -60,10 +60,10 @@ class PersistedLogCursor:
         self._counters = counters
         self._advanced = asyncio.Event()
 
-    def read(self, record: KafkaMessage) -> Sequence[Message | Event]:
-        """Decode the next record for the clients to which it is new; empty if it is invalid."""
+    def read(self, record: KafkaMessage) -> Sequence[tuple[Message | Event, Sequence[str]]]:
+        """What the next record has, each part with the clients to which it is new; empty if it is invalid."""
         try:
-            if not (found := decode_record(record)):
+            if not (found := decode_record(record, ())):
                 marker = decode_route(record_headers(record))
                 self._repeats.passed(marker.partition, marker.offset)
         except RecordError as error:
@@ -71,17 +71,20 @@ class PersistedLogCursor:
             where = {"partition": self.partition, "offset": record.offset()}
             log.warning("Persisted record %s:%s is skipped: %s", *where.values(), error, extra=where)
             return ()
-        new = []
+        parts: list[tuple[Message | Event, Sequence[str]]] = []
         for one in found:
-            if isinstance(one, Message) and self._repeats.is_repeat(
+            if isinstance(one, Message) and one.is_listed:
+                clients = clients_of((record.key() or b"").decode())
+                parts.append((one, new := self._repeats.new_recipients(one, clients)))
+                self._counters.repeated_records += len(clients) - len(new)
+            elif isinstance(one, Message) and self._repeats.is_repeat(
                 one.source_partition, one.source_offset, one.client_id, one.filter
             ):
                 self._counters.repeated_records += 1
             else:
-                new.append(one)
-        if new:
-            self.recent.add(new)
-        return new
+                parts.append((one, (one.client_id,)))
+        self.recent.add(parts)
+        return parts
 
     def tail(self, client_id: str) -> tuple[int, Tail] | None:
         """A client's recent records, and the offset from which they are complete; None if some may be duplicates."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 
 from contracts.attachment_record import StreamUpdate
@@ -19,6 +19,7 @@ from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.overflows import Append, Overflows
 from coordinator.forwarding.paging import BacklogPager
 from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.recent_records import REFERENCE_BYTES
 from coordinator.forwarding.stream import Stream
 from kafkaio import Message as KafkaMessage
 from stores.port import Store
@@ -29,6 +30,7 @@ STREAM_TIMEOUT = 30.0
 """Seconds without a heartbeat after which a stream ends. This outlasts a Kafka or coordinator failover."""
 MAX_ATTACHMENTS = 250_000
 """Per stream; more than one process can have connections."""
+_DEFERRED_BYTES = 4 << 20  # outside the budget
 _PAUSE_PER_PAGE, _MAX_PAUSE = 0.002, 0.02  # seconds; the pause keeps pages equally full with more nodes (I13)
 
 
@@ -60,6 +62,8 @@ class ForwardedPartition:
         self._due: set[Stream] = set()
         self._timer: asyncio.TimerHandle | None = None
         self._paused_until = 0.0
+        self._deferred_bytes = 0
+        """Of the lists since nothing was due, which bounds what all attachments have deferred."""
 
     def close(self) -> None:
         """End all streams. Their next heartbeats reach the next forwarder."""
@@ -74,14 +78,13 @@ class ForwardedPartition:
         """Distribute the log's next records, which end at `position`."""
         for record in records:
             at_ms = record.timestamp()[1]
-            for found in self.cursor.read(record):
-                if (attached := self._clients.get(found.client_id)) is None:
-                    continue
-                for attachment, stream in attached.items():
-                    if attachment.take(found, at_ms):
-                        self._mark_due(
-                            stream, attachment, is_listed=type(found) is Message and found.is_listed
-                        )
+            for found, clients in self.cursor.read(record):
+                if type(found) is Message and found.is_listed:
+                    self._broadcast((found, at_ms), clients)
+                elif (attached := self._clients.get(found.client_id)) is not None:
+                    for attachment, stream in attached.items():
+                        if attachment.take(found, at_ms):
+                            self._mark_due(stream, attachment)
         self.cursor.advance(position)
         self._flush_soon()
 
@@ -115,6 +118,19 @@ class ForwardedPartition:
             elif stream.needs_probe(self.cursor.position, now):
                 self._due.add(stream)
         self._flush_soon()
+
+    def _broadcast(self, entry: tuple[Message, int | None], clients: Sequence[str]) -> None:
+        """Later records wait for this, so each recipient's work is deferred until its turn in a page."""
+        size = entry[0].memory_bytes + REFERENCE_BYTES * len(clients)
+        self._deferred_bytes = size + (self._deferred_bytes if self._due else 0)
+        may_defer = self._deferred_bytes <= _DEFERRED_BYTES
+        for attached in filter(None, map(self._clients.get, clients)):
+            for attachment in attached:
+                if may_defer and attachment.deferred:
+                    attachment.deferred.append(entry)
+                else:
+                    attachment.take_listed(entry, may_defer=may_defer)
+                    self._mark_due(attached[attachment], attachment, is_listed=True)
 
     def _execute(self, stream: Stream, command: Command) -> None:
         attachment = stream.attachments.get(command.client_id)

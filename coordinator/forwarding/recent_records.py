@@ -14,6 +14,9 @@ MAX_BYTES = 64 << 20
 """For all partitions together."""
 _SECONDS = 30.0
 """How long a record is kept at least, if there is room. A working sink is about two of its batches behind."""
+REFERENCE_BYTES = 10
+"""Of an element of a Python list."""
+_CLIENT_BYTES = 200
 
 
 class RecentRecords:
@@ -27,13 +30,16 @@ class RecentRecords:
         self._newer_start, self._newer_until = start, 0.0
         self._room = self._half = max_bytes // 2
 
-    def add(self, records: Sequence[Message | Event]) -> None:
-        """Take the next record, for each of its clients."""
-        for record in records:
-            self._newer[record.client_id].append(record)
-        self._room -= memory_of(records)
+    def add(self, parts: Sequence[tuple[Message | Event, Sequence[str]]]) -> None:
+        """Take the next record, as `PersistedLogCursor.read` returns it."""
+        newer, known = self._newer, len(self._newer)
+        for record, clients in parts:
+            for client_id in clients:
+                newer[client_id].append(record)
+            self._room -= memory_of((record,)) + REFERENCE_BYTES * len(clients)
+        self._room -= _CLIENT_BYTES * (len(newer) - known)
         if self._room < 0:
-            self._drop_older(records[0].offset + 1)
+            self._drop_older(parts[0][0].offset + 1)
 
     def tick(self, now: float, position: int) -> None:
         """Drop old records; `position` is the cursor's."""

@@ -31,6 +31,7 @@ from stores import Store, StoreUnavailableError
 
 ACKNOWLEDGEMENT_SECONDS = 10.0
 """How long a broadcast waits before it is stored. Forwarders keep the log's last 30 s in memory."""
+_MOST_WAITS = 2  # the second is for broadcasts that have come during the first
 _RECORDS_IN_DRIVER = 8
 """An idle broker's batches hold only the router's markers, and should start no Python worker. A record may have
 16 MiB, so the driver takes no more."""
@@ -83,7 +84,7 @@ class PersistedDestination(Destination):
         if self._kafka is not None:
             writer.drain = functools.partial(self._drain, self._kafka, known, stopping)
             offsets = Offsets(self._kafka, committed=False, is_cancelled=stopping.is_set)
-            writer.work = functools.partial(self._work, may_wait=True)
+            writer.work = lambda known: self._work(known, recent_from=known)
             writer.run = functools.partial(self._run, self._kafka, offsets, known, stopping)
         return writer
 
@@ -146,26 +147,33 @@ class PersistedDestination(Destination):
         work: Work,
     ) -> list[dict[str, Any]]:
         """After a wait it stores the log beyond the batch's end, and the next batches skip that part."""
-        if self._is_nearly_stored(offsets, known):
+        ends = self._ends(offsets)
+        if (
+            ends
+            and sum(end - (known.get(partition) or 0) for partition, end in ends.items())
+            <= _RECORDS_IN_DRIVER
+        ):
             is_stored = before_offsets({partition: at or 0 for partition, at in known.items()})
             outcomes = run_in_driver(batch.where(~is_stored), work)
         else:
             outcomes = run_on_workers(batch, work)
-        if not (early := [one for one in outcomes if one["trouble"] == WriteFailure.TOO_EARLY]):
-            return outcomes
-        if stopping.wait(ACKNOWLEDGEMENT_SECONDS):
-            raise SinkStoppedError("the sink is stopping")
-        for outcome in early:
-            outcome["trouble"] = None
-        rest = read_log(batch.sparkSession, kafka, self._topics.persisted, known, FETCH_BYTES)
-        return outcomes + run_on_workers(rest.select(*COLUMNS), self._work(dict(known)))
+        for waits_left in reversed(range(_MOST_WAITS)):
+            if not (early := [one for one in outcomes if one["trouble"] == WriteFailure.TOO_EARLY]):
+                break
+            for outcome in early:
+                outcome["trouble"] = None
+            work = self._work(dict(known), recent_from=self._ends(offsets) if waits_left else {})
+            if stopping.wait(ACKNOWLEDGEMENT_SECONDS):
+                raise SinkStoppedError("the sink is stopping")
+            rest = read_log(batch.sparkSession, kafka, self._topics.persisted, known, FETCH_BYTES)
+            outcomes += run_on_workers(rest.select(*COLUMNS), work)
+        return outcomes
 
-    def _is_nearly_stored(self, offsets: Offsets, known: dict[int, int | None]) -> bool:
+    def _ends(self, offsets: Offsets) -> dict[int, int]:
         try:
-            ends = offsets.ends(self._topics.persisted)
+            return offsets.ends(self._topics.persisted)
         except KafkaException:
-            return False
-        return sum(end - (known.get(partition) or 0) for partition, end in ends.items()) <= _RECORDS_IN_DRIVER
+            return {}
 
     def _work(self, known: dict[int, int | None], **options: Any) -> Work:
         sharing = self._format.sharing() if self._format else None

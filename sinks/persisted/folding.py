@@ -51,8 +51,8 @@ class FoldTask:
     """See `ReadAhead.finished`; empty unless the store is full."""
     sharing: Sharing | None = None
     """None while the cluster is not known to write format 2."""
-    may_wait: bool = False
-    """Whether to report `TOO_EARLY` instead of storing a broadcast."""
+    recent_from: Mapping[int, int | None] = field(default_factory=dict)
+    """By partition, the offset from which a broadcast is `TOO_EARLY` to store. Without an entry, none is."""
 
 
 def fold_partitions(batches: Iterator[pa.RecordBatch], task: FoldTask) -> Iterator[pa.RecordBatch]:
@@ -108,7 +108,7 @@ class _Folding:
         self._unwritten = Counters()
         self._finished = task.finished.get(partition, {})
         self._smallest_body = task.sharing.smallest_body if task.sharing else None
-        self._may_wait = task.may_wait
+        self._recent_from = task.recent_from.get(partition, sys.maxsize) or 0
         with self._counting_operations():
             position = store.partition_position(partition)
         self.next_offset = position.next_offset if position else None
@@ -173,7 +173,10 @@ class _Folding:
         fold = self._fold
         if fold.next_offset == (self.next_offset or 0):
             return True
-        if self._may_wait and sum(one.is_listed for one in self._added()) >= AWAITED_MESSAGES:
+        if (
+            sum(one.is_listed and one.offset >= self._recent_from for one in self._added())
+            >= AWAITED_MESSAGES
+        ):
             return False
         self._counters.add(self._unwritten)
         self._unwritten = Counters()

@@ -48,6 +48,8 @@ def check(stack, *loads):
 def test_an_image_reaches_700_devices(tmp_path):
     with default_stack(tmp_path) as stack:
         check(stack, Load(payload=1_000 << 10, devices=700, is_queued=True))
+        files = *stack.data.glob("kafka/**/0*.log"), *stack.data.glob("valkey/*/*")
+        assert sum(one.stat().st_size for one in files) < 35 * MIB  # a twentieth of a copy for each (I25)
 
 
 @pytest.mark.long

@@ -29,6 +29,8 @@ class Claim(NamedTuple):
 
     content: Hashable
     size: int
+    is_shared: bool = True
+    """If not, each connection needs that much."""
 
 
 def claim_for(message: Message) -> Claim | None:
@@ -36,7 +38,7 @@ def claim_for(message: Message) -> Claim | None:
     if (size := message.memory_bytes) <= WRITE_BYTES:
         return None
     if size - len(message.value) > WRITE_BYTES:  # each receiver has its own topic and properties
-        return Claim((message.client_id, message.offset), size)
+        return Claim(message.offset, size, is_shared=False)
     return Claim((message.source_partition, message.source_offset), len(message.value))
 
 
@@ -60,6 +62,8 @@ class LargeWrites:
 
     def acquire(self, connection: Connection, claim: Claim) -> bool:
         """Whether a connection may begin its next message. If not, its feed is pumped when it may."""
+        if not claim.is_shared:
+            claim = claim._replace(content=(id(connection), claim.content))
         if self._granted.get(connection) == claim:
             return True
         if connection in self._granted:

@@ -156,7 +156,7 @@ def test_a_broadcast_is_stored_only_for_those_who_do_not_acknowledge_it(settings
         listed(*({**image, "offset": at, "key": name.encode()} for name in names))
         for at, names in enumerate(lists)
     ]
-    [early] = fold_partitions(arrow(rows, 5), FoldTask(settings, {}, may_wait=True))
+    [early] = fold_partitions(arrow(rows, 5), FoldTask(settings, {}, recent_from={PARTITION: 0}))
     assert decode_outcome(early.to_pylist()[0]).trouble is WriteFailure.TOO_EARLY
     assert store.partition_position(PARTITION) is None
     for kind in (EventKind.RECEIVED, EventKind.ACKED):

@@ -89,13 +89,10 @@ class Stream:
     def _assemble(self) -> Page | None:
         data, self._fragments = b"".join(self._fragments), []
         try:
-            return decode_page(data, self._payloads, self._client_of)
+            return decode_page(data, self._payloads)
         except RecordError as error:
             self._reopen(str(error))
             return None
-
-    def _client_of(self, attachment: int) -> str:
-        return buffer.client_id if (buffer := self.buffers.get(attachment)) else ""
 
     def _reopen(self, reason: str) -> None:
         log.info(

@@ -5,6 +5,8 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
+from msgspec.structs import replace
+
 from contracts.link import messages
 from contracts.link.forwarding import Frame, GetPersistedPartitions, PersistedPartitions
 from contracts.link.messages import CoordinatorChanged
@@ -105,7 +107,7 @@ class Streams:
             if tracer is not None:
                 for message, at_ms in delivery.messages:
                     if at_ms is not None:
-                        tracer.forwarded(message, frame.partition, at_ms)
+                        tracer.forwarded(replace(message, client_id=buffer.client_id), frame.partition, at_ms)
             if delivery.backlog is not None:  # a forwarder that started without the store lacks these
                 self._see(delivery.backlog.deduplication)
             buffer.take(delivery, page.position)
