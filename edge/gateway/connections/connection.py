@@ -11,6 +11,8 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast
 
+from uvloop.loop import TCPTransport  # type: ignore[attr-defined]
+
 from edge.gateway.connections.client_state import ClientState
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.handler import Handler
@@ -379,6 +381,11 @@ class Connection(ClientState, asyncio.Protocol):
         self._keep_unsent(frames[written:])
 
     @property
+    def buffered_bytes(self) -> int:
+        """What the transport has not passed to the socket yet."""
+        return self._transport.get_write_buffer_size() if self._transport else 0
+
+    @property
     def _unsent_limit(self) -> int:
         return max(self.max_unsent_bytes - WRITE_BYTES, 0)
 
@@ -393,7 +400,8 @@ class Connection(ClientState, asyncio.Protocol):
         transport, unsent = self._transport, self._unsent
         if transport is not None and unsent is not None:
             while unsent.size and not self.is_congested and not transport.is_closing():
-                self._write(transport, unsent.take(WRITE_BYTES))
+                view = unsent.take_view() if isinstance(transport, TCPTransport) else None
+                self._write(transport, view or unsent.take(WRITE_BYTES))
             if not unsent.size:
                 self._unsent = None
         self._limit_unsent()
@@ -421,7 +429,7 @@ class Connection(ClientState, asyncio.Protocol):
             self._write(transport, unsent.take(unsent.size))
             self._limit_unsent()
 
-    def _write(self, transport: asyncio.Transport, data: bytes) -> None:
+    def _write(self, transport: asyncio.Transport, data: bytes | memoryview) -> None:
         self._outbox.counters.bytes_sent += len(data)
         transport.write(data)
 

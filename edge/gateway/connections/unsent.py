@@ -17,7 +17,7 @@ from edge.mqtt.reading import READERS
 from telemetry.counters import Counters
 
 WRITE_BYTES = 32 << 10
-"""A transport copies what it is given, so it gets so much at a time, and none while it holds more (I24)."""
+"""Most transports copy what they are given, so they get so much at a time, and none while they hold more (I24)."""
 _OVERHEAD = 48  # bytes that a waiting frame costs besides its content
 
 
@@ -83,6 +83,17 @@ class UnsentFrames:
                 self._begun += map(memoryview, chunks)
                 self.size += length
         return b"".join(taken)
+
+    def take_view(self) -> memoryview | None:
+        """Remove the middle of a large payload, if that comes next, for a transport that does not copy it.
+
+        Its end stays, so that the connection is congested as long as the transport keeps the payload in memory.
+        """
+        if not self._begun or len(chunk := self._begun[0]) <= 2 * WRITE_BYTES:
+            return None
+        self._begun[0] = chunk[-WRITE_BYTES:]
+        self.size -= len(chunk) - WRITE_BYTES
+        return chunk[:-WRITE_BYTES]
 
     def drop_qos0(self) -> int:
         """Remove the QoS 0 messages that have not begun; returns their number."""

@@ -108,12 +108,15 @@ class LargeWrites:
     def _watch(self) -> None:
         if self._waiting and not self._is_watching:
             self._is_watching = True
-            before = {one: (claim, one.drains) for one, claim in self._granted.items()}
+            before = {one: self._progress(one) for one in self._granted}
             self._loop.call_later(_STALL, self._end_stalls, before)
 
-    def _end_stalls(self, before: dict[Connection, tuple[Claim, int]]) -> None:
+    def _progress(self, connection: Connection) -> Hashable:
+        return self._granted.get(connection), connection.drains, connection.buffered_bytes
+
+    def _end_stalls(self, before: dict[Connection, Hashable]) -> None:
         for connection, state in before.items():
-            if not self._waiting or (self._granted.get(connection), connection.drains) != state:
+            if not self._waiting or self._progress(connection) != state:
                 continue
             if (
                 connection.is_congested

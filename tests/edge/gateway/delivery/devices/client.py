@@ -28,7 +28,7 @@ class FakeConnection:
     tracer = handle = history = last_sent = held_messages = None
     feed = None
     is_fenced = is_congested = fills_socket = has_initial_messages = False
-    drains = 0
+    drains = buffered_bytes = 0
     id = "connection"
 
     def __init__(
