@@ -14,7 +14,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import compress, filterfalse
+from itertools import compress
 from json.encoder import encode_basestring
 from typing import Generic, TypeVar
 
@@ -69,16 +69,20 @@ class Repeats:
         seen.add(client_id)
         return False
 
-    def new_recipients(self, message: Message, clients: Sequence[str]) -> list[str]:
+    def new_recipients(self, message: Message, clients: frozenset[str]) -> frozenset[str]:
         """`is_repeat` for all clients of a list record; returns those for which it is no duplicate."""
         source, offset = message.source_partition, message.source_offset
-        first = [] if self.is_repeat(source, offset, clients[0], message.filter) else [clients[0]]
-        if self._highest.get(source) != offset:
-            return list(clients) if first else []
-        seen = self._seen[source][_group_of(message.filter)]
-        others = list(dict.fromkeys(filterfalse(seen.__contains__, clients)))
-        seen.update(others)
-        return first + others
+        if is_copy(source):
+            return clients
+        highest = self._highest.get(source, -1)
+        if offset < max(highest, 0):
+            return frozenset()
+        if offset > highest:
+            self._highest[source], self._seen[source] = offset, {}
+        seen = self._seen[source].setdefault(_group_of(message.filter), set())
+        new = clients if seen.isdisjoint(clients) else clients - seen
+        seen |= new
+        return new
 
     def passed(self, source_partition: int, source_offset: int) -> None:
         """A router's marker shows that it has written all earlier messages. This forgets a broadcast's recipients."""

@@ -87,7 +87,9 @@ def _compare_broadcasts(environment: Environment, result: Result, devices: int) 
         if name == "broadcasts":  # an image for so many devices stops that release's router
             source = export_commit(options.broadcast_release, environment.folder / "broadcast-release")
             brokers[options.broadcast_release] = partial(UpBroker, source=source)
-        schedule = Schedule(size, phases, options.limit, has_persistent_bystander=True)
+        schedule = Schedule(
+            size, phases, options.limit, quiet_seconds=60 * environment.scale, has_persistent_bystander=True
+        )
         runs = {
             who: _run(environment, result, f"{name}, {who}", one, schedule) for who, one in brokers.items()
         }

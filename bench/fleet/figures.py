@@ -16,8 +16,8 @@ _BYSTANDER_P99_SECONDS = 1.0
 _BACKEND_WAIT_SECONDS = 2.0
 _DISRUPTIONS = ("kill", "restart", "rolling")
 """These end connections, and interrupt the bystander's path."""
-BROADCAST_PHASES = ("broadcast", "broadcasts", "commands")
-FIRMWARE_PHASES = ("broadcast", "chunks", "image", "queued-image")
+BROADCAST_PHASES = ("quiet", "broadcasts", "commands")
+FIRMWARE_PHASES = ("quiet", "chunks", "image", "queued-image")
 _BROADCAST_TIMES_THE_PEER = {"broadcasts": 2.0, "chunks": 3.0}
 _BROADCAST_SHARE_OF_RELEASE = {"broadcasts": 0.5, "commands": 0.75}
 _IMAGE_MIB = 30
@@ -65,7 +65,7 @@ def release_figures(commit: str, ours: RunOutcome, release: RunOutcome) -> Itera
 
 
 def broadcast_figures(title: str, ours: RunOutcome, others: Mapping[str, RunOutcome]) -> Iterator[Figure]:
-    """The phases after the first broadcast, which warms up, beside Mosquitto's and a release's."""
+    """The phases after the quiet minute, in which the JVMs warm up, beside Mosquitto's and a release's."""
     for name, phase in list(ours.phases.items())[2:]:
         times = {who: one.seconds for who, run in others.items() if (one := run.completed(name))}
         yield Figure(f"{name}: all devices", phase.seconds, "s", None, times, phase.cpu_text)

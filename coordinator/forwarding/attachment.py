@@ -15,6 +15,7 @@ from contracts.persisted_record import Event, EventKind, Message, memory_of
 from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
 from contracts.wall_clock import epoch_ms
 from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
+from coordinator.forwarding.deferred import Deferred, Entry, ListQueue
 
 _OFFSET_BYTES = 10
 _LATE_MS = 1_000  # half of the time for which a CONNACK waits for the forwarder
@@ -32,8 +33,6 @@ class Attachment:
     def __init__(self, attach: Attach, budget: ReadAheadBudget[Attachment]) -> None:
         resume = attach.resume
         self.client_id = attach.client_id
-        self.deferred: list[tuple[Message, int | None]] = []
-        """Live messages of lists, which it takes before its next record or delivery."""
         self.is_closed = False
         self.is_reading = resume is None
         """Whether it waits for a read; initially, for that of its backlog."""
@@ -56,8 +55,10 @@ class Attachment:
         self._budget = budget
         self._shared, self._held_shared = SharedParts(budget), SharedParts(budget)
         self._deduplication = dict(resume.deduplication) if resume else {}
-        self._queue: OrderedDict[int, tuple[Message, int | None]] = OrderedDict()
+        self._queue: OrderedDict[int, Entry] = OrderedDict()
         """By offset: the message and its timestamp."""
+        self._deferred: Deferred | None = None
+        """Only while its queue is empty. It takes these before its next record or delivery."""
         self._unread = BitMap64()
         self._stored_from = 0
         """The store lacks the unread messages before this offset."""
@@ -78,7 +79,8 @@ class Attachment:
 
     def close(self) -> None:
         """Free its memory, and end its reads."""
-        self.is_closed, self.deferred = True, []
+        self.is_closed = True
+        self._end_deferral()
         self.evict()
         self._charge()
 
@@ -197,8 +199,8 @@ class Attachment:
 
     def take(self, record: Message | Event, at_ms: int | None) -> bool:
         """Take the client's next record; returns whether a delivery is due."""
-        if self.deferred:
-            self._take_deferred()
+        if self._deferred is not None:
+            self.take_deferred()
         if self._held is not None:
             self._held.append((record, at_ms))
             self._held_bytes += memory_of((record,))
@@ -214,17 +216,21 @@ class Attachment:
         # Even without credit: the page's source offsets keep a later subscription from getting this message.
         return True
 
-    def take_listed(self, entry: tuple[Message, int | None], *, may_defer: bool) -> None:
-        """As `take`. A delivery is always due."""
-        if may_defer and self._is_following and not (self.is_reading or self._queue or self._unread):
-            self.deferred.append(entry)
-        else:
+    def defer(self, queue: ListQueue) -> bool:
+        """Follow a list's queue from its last entry on. If this is False, the caller must `take` that entry."""
+        if not self._is_following or self.is_reading or self._queue or self._unread:
+            return False
+        self._deferred = Deferred(self.client_id, self._end_deferral(), queue)
+        return True
+
+    def take_deferred(self) -> None:
+        """Stop following a list's queue."""
+        for entry in self._end_deferral():
             self.take(*entry)
 
-    def _take_deferred(self) -> None:
-        deferred, self.deferred = self.deferred, []
-        for entry in deferred:
-            self.take(*entry)
+    def _end_deferral(self) -> list[Entry]:
+        deferred, self._deferred = self._deferred, None
+        return deferred.end() if deferred else []
 
     def grant(self, credit: Credit) -> None:
         """Allow more messages to be sent."""
@@ -233,7 +239,7 @@ class Attachment:
 
     def delivery(self, room: int, writer: PageWriter) -> tuple[Delivery, int]:
         """Dequeue about `room` bytes, as far as the credit allows. Also returns the room that is left."""
-        messages, deferred, first = [], iter(self.deferred), max(self.next_offset, self._cleared)
+        messages, deferred, first = [], iter(self._end_deferral()), max(self.next_offset, self._cleared)
         while room > 0 and self._message_credit > 0 and self.byte_credit > 0:
             if self._queue:
                 offset, entry = self._queue.popitem(False)
@@ -252,9 +258,8 @@ class Attachment:
             self.byte_credit -= message.memory_bytes if self._counts_memory else len(message.value)
             self._message_credit -= 1
             room -= writer.add(message, at_ms)
-        if self.deferred:
-            self.deferred = list(deferred)
-            self._take_deferred()
+        for entry in deferred:
+            self.take(*entry)
         self._charge()
         summary, self._summary = self._summary, None
         if summary is not None:

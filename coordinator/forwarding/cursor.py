@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Container, Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from contracts import persisted_record, probe_record
@@ -14,7 +15,7 @@ from contracts.persisted_record import Event, Message, clients_of
 from contracts.retained_record import is_copy
 from contracts.routed_record import decode_route
 from contracts.shared_record import SOURCES
-from coordinator.forwarding.recent_records import RecentRecords
+from coordinator.forwarding.recent_records import Broadcast, RecentRecords
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
@@ -34,6 +35,11 @@ def decode_record(record: KafkaMessage, wanted: Container[str] | None = None) ->
     if isinstance(first, Message) and first.source_offset < 0 and not is_copy(first.source_partition):
         raise RecordError("its source offset is negative")
     return found
+
+
+@lru_cache(maxsize=64)  # about 10 MiB at most; successive broadcasts have the same lists
+def _recipients(key: bytes) -> frozenset[str]:
+    return frozenset(clients_of(key.decode()))
 
 
 class Tail(NamedTuple):
@@ -60,31 +66,32 @@ class PersistedLogCursor:
         self._counters = counters
         self._advanced = asyncio.Event()
 
-    def read(self, record: KafkaMessage) -> Sequence[tuple[Message | Event, Sequence[str]]]:
-        """What the next record has, each part with the clients to which it is new; empty if it is invalid."""
+    def read(self, record: KafkaMessage) -> Sequence[Message | Event] | Broadcast:
+        """Decode the next record for the clients to which it is new; empty if it is invalid."""
         try:
             if not (found := decode_record(record, ())):
                 marker = decode_route(record_headers(record))
                 self._repeats.passed(marker.partition, marker.offset)
+                return ()
         except RecordError as error:
             self._counters.poison_records += 1
             where = {"partition": self.partition, "offset": record.offset()}
             log.warning("Persisted record %s:%s is skipped: %s", *where.values(), error, extra=where)
             return ()
-        parts: list[tuple[Message | Event, Sequence[str]]] = []
-        for one in found:
-            if isinstance(one, Message) and one.is_listed:
-                clients = clients_of((record.key() or b"").decode())
-                parts.append((one, new := self._repeats.new_recipients(one, clients)))
-                self._counters.repeated_records += len(clients) - len(new)
-            elif isinstance(one, Message) and self._repeats.is_repeat(
-                one.source_partition, one.source_offset, one.client_id, one.filter
+        if isinstance(first := found[0], Message):
+            if first.is_listed:
+                clients = _recipients(record.key())
+                broadcast = Broadcast(first, self._repeats.new_recipients(first, clients))
+                self._counters.repeated_records += len(clients) - len(broadcast.clients)
+                self.recent.add_broadcast(broadcast)
+                return broadcast
+            if self._repeats.is_repeat(
+                first.source_partition, first.source_offset, first.client_id, first.filter
             ):
                 self._counters.repeated_records += 1
-            else:
-                parts.append((one, (one.client_id,)))
-        self.recent.add(parts)
-        return parts
+                return ()
+        self.recent.add(found)
+        return found
 
     def tail(self, client_id: str) -> tuple[int, Tail] | None:
         """A client's recent records, and the offset from which they are complete; None if some may be duplicates."""

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from functools import partial
 
 from contracts.attachment_record import StreamUpdate
 from contracts.link.forwarding import Attach, Command, Credit
-from contracts.persisted_record import Message
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.catch_up import CatchUp
 from coordinator.forwarding.cursor import PersistedLogCursor
+from coordinator.forwarding.deferred import ListQueues
 from coordinator.forwarding.loading import BacklogLoader
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.overflows import Append, Overflows
 from coordinator.forwarding.paging import BacklogPager
 from coordinator.forwarding.ranges import OffsetRangeReader
-from coordinator.forwarding.recent_records import REFERENCE_BYTES
+from coordinator.forwarding.recent_records import Broadcast
 from coordinator.forwarding.stream import Stream
 from kafkaio import Message as KafkaMessage
 from stores.port import Store
@@ -30,7 +30,6 @@ STREAM_TIMEOUT = 30.0
 """Seconds without a heartbeat after which a stream ends. This outlasts a Kafka or coordinator failover."""
 MAX_ATTACHMENTS = 250_000
 """Per stream; more than one process can have connections."""
-_DEFERRED_BYTES = 4 << 20  # outside the budget
 _PAUSE_PER_PAGE, _MAX_PAUSE = 0.002, 0.02  # seconds; the pause keeps pages equally full with more nodes (I13)
 
 
@@ -62,8 +61,7 @@ class ForwardedPartition:
         self._due: set[Stream] = set()
         self._timer: asyncio.TimerHandle | None = None
         self._paused_until = 0.0
-        self._deferred_bytes = 0
-        """Of the lists since nothing was due, which bounds what all attachments have deferred."""
+        self._lists = ListQueues()
 
     def close(self) -> None:
         """End all streams. Their next heartbeats reach the next forwarder."""
@@ -78,13 +76,13 @@ class ForwardedPartition:
         """Distribute the log's next records, which end at `position`."""
         for record in records:
             at_ms = record.timestamp()[1]
-            for found, clients in self.cursor.read(record):
-                if type(found) is Message and found.is_listed:
-                    self._broadcast((found, at_ms), clients)
-                elif (attached := self._clients.get(found.client_id)) is not None:
-                    for attachment, stream in attached.items():
-                        if attachment.take(found, at_ms):
-                            self._mark_due(stream, attachment)
+            if isinstance(found := self.cursor.read(record), Broadcast):
+                self._broadcast(found, at_ms)
+                continue
+            for one in found:
+                for attachment, stream in self._clients.get(one.client_id, {}).items():
+                    if attachment.take(one, at_ms):
+                        self._mark_due(stream, attachment)
         self.cursor.advance(position)
         self._flush_soon()
 
@@ -119,18 +117,14 @@ class ForwardedPartition:
                 self._due.add(stream)
         self._flush_soon()
 
-    def _broadcast(self, entry: tuple[Message, int | None], clients: Sequence[str]) -> None:
-        """Later records wait for this, so each recipient's work is deferred until its turn in a page."""
-        size = entry[0].memory_bytes + REFERENCE_BYTES * len(clients)
-        self._deferred_bytes = size + (self._deferred_bytes if self._due else 0)
-        may_defer = self._deferred_bytes <= _DEFERRED_BYTES
-        for attached in filter(None, map(self._clients.get, clients)):
-            for attachment in attached:
-                if may_defer and attachment.deferred:
-                    attachment.deferred.append(entry)
-                else:
-                    attachment.take_listed(entry, may_defer=may_defer)
-                    self._mark_due(attached[attachment], attachment, is_listed=True)
+    def _broadcast(self, broadcast: Broadcast, at_ms: int | None) -> None:
+        queue = self._lists.append(broadcast, at_ms) if broadcast.clients else None
+        others = broadcast.clients - queue.followers if queue else broadcast.clients
+        for attached in filter(None, map(self._clients.get, others)):
+            for attachment, stream in attached.items():
+                if queue is None or len(attached) > 1 or not attachment.defer(queue):
+                    attachment.take(broadcast.message, at_ms)
+                self._mark_due(stream, attachment, is_listed=True)
 
     def _execute(self, stream: Stream, command: Command) -> None:
         attachment = stream.attachments.get(command.client_id)
@@ -150,6 +144,8 @@ class ForwardedPartition:
         if len(stream.attachments) >= MAX_ATTACHMENTS:
             log.error("Node %s has attached too many clients; spread them over more nodes", stream.node)
             return
+        for other in self._clients.get(attachment.client_id, ()):
+            other.take_deferred()  # a list's followers are client ids
         stream.attachments[attachment.client_id] = attachment
         self._clients.setdefault(attachment.client_id, {})[attachment] = stream
         self._mark_due(stream, attachment)
@@ -185,7 +181,9 @@ class ForwardedPartition:
         self._due.add(stream)
 
     def _flush_soon(self) -> None:
-        if self._due and self._timer is None and self.cursor.position >= self._takeover_end:
+        if not self._due:
+            self._lists.clear()
+        elif self._timer is None and self.cursor.position >= self._takeover_end:
             self._timer = self._loop.call_at(self._paused_until, self._flush)
 
     def _flush(self) -> None:

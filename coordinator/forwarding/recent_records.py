@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import dataclass, field
+from operator import attrgetter
 
 from contracts.persisted_record import Event, Message, memory_of
 
@@ -14,9 +16,23 @@ MAX_BYTES = 64 << 20
 """For all partitions together."""
 _SECONDS = 30.0
 """How long a record is kept at least, if there is room. A working sink is about two of its batches behind."""
-REFERENCE_BYTES = 10
-"""Of an element of a Python list."""
-_CLIENT_BYTES = 200
+CLIENT_BYTES = 150
+"""For a client id in a set."""
+_LIST_BYTES = 10_000  # charged at least, because each load looks into every distinct list
+
+
+@dataclass(frozen=True, slots=True)
+class Broadcast:
+    """A list record's message, and its recipients."""
+
+    message: Message
+    clients: frozenset[str]
+
+
+@dataclass
+class _Half:
+    by_client: defaultdict[str, list[Message | Event]] = field(default_factory=lambda: defaultdict(list))
+    by_list: dict[frozenset[str], list[Message]] = field(default_factory=dict)
 
 
 class RecentRecords:
@@ -25,21 +41,24 @@ class RecentRecords:
     def __init__(self, start: int, max_bytes: int) -> None:
         self.start = start
         """It has every record from this offset up to the cursor."""
-        self._older: dict[str, list[Message | Event]] = {}
-        self._newer: defaultdict[str, list[Message | Event]] = defaultdict(list)
+        self._older, self._newer = _Half(), _Half()
         self._newer_start, self._newer_until = start, 0.0
         self._room = self._half = max_bytes // 2
 
-    def add(self, parts: Sequence[tuple[Message | Event, Sequence[str]]]) -> None:
-        """Take the next record, as `PersistedLogCursor.read` returns it."""
-        newer, known = self._newer, len(self._newer)
-        for record, clients in parts:
-            for client_id in clients:
-                newer[client_id].append(record)
-            self._room -= memory_of((record,)) + REFERENCE_BYTES * len(clients)
-        self._room -= _CLIENT_BYTES * (len(newer) - known)
-        if self._room < 0:
-            self._drop_older(parts[0][0].offset + 1)
+    def add(self, records: Sequence[Message | Event]) -> None:
+        """Take the next record, for each of its clients."""
+        for record in records:
+            self._newer.by_client[record.client_id].append(record)
+        self._charge(memory_of(records), records[0].offset)
+
+    def add_broadcast(self, broadcast: Broadcast) -> None:
+        """The same without any work for each client."""
+        if not broadcast.clients:
+            return
+        messages = self._newer.by_list.setdefault(broadcast.clients, [])
+        size = 0 if messages else max(CLIENT_BYTES * len(broadcast.clients), _LIST_BYTES)
+        messages.append(broadcast.message)
+        self._charge(size + broadcast.message.memory_bytes, broadcast.message.offset)
 
     def tick(self, now: float, position: int) -> None:
         """Drop old records; `position` is the cursor's."""
@@ -49,8 +68,17 @@ class RecentRecords:
 
     def of(self, client_id: str) -> list[Message | Event]:
         """A new list of one client's records."""
-        return [*self._older.get(client_id, ()), *self._newer.get(client_id, ())]
+        found: list[Message | Event] = []
+        for half in (self._older, self._newer):
+            found += half.by_client.get(client_id, ())
+            found += (one for clients, some in half.by_list.items() if client_id in clients for one in some)
+        return sorted(found, key=attrgetter("offset"))
+
+    def _charge(self, size: int, offset: int) -> None:
+        self._room -= size
+        if self._room < 0:
+            self._drop_older(offset + 1)
 
     def _drop_older(self, position: int) -> None:
-        self._older, self._newer, self._room = self._newer, defaultdict(list), self._half
+        self._older, self._newer, self._room = self._newer, _Half(), self._half
         self.start, self._newer_start = self._newer_start, position

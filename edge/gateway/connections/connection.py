@@ -196,7 +196,7 @@ class Connection(ClientState, asyncio.Protocol):
 
     def _end_input(self) -> None:
         """The end of an idle client can wait its turn. Packets that others may depend on do not."""
-        if self.core.state is State.CONNECTED and not self.core.has_pending_input:
+        if self.core.state is State.CONNECTED and not (self.core.has_pending_input or self.is_preferred):
             self._outbox.departures.add(self._receive_eof)
         else:
             self._receive_eof()

@@ -1,5 +1,7 @@
 """A broadcast crosses a downlink once, and other clients pass it (I25)."""
 
+from random import Random
+
 import pytest
 
 from contracts.record_format import Sharing
@@ -66,3 +68,27 @@ async def test_a_later_message_for_one_client_passes_a_broadcast(world, edge, mo
     assert sum(bool(one.core.in_flight) for one in clients.values()) < 5
     await world.run(200)
     assert await drain(edge, clients) == [broadcasts] * len(FLEET)
+
+
+@pytest.mark.parametrize("seed", range(4))
+async def test_changing_lists_keep_their_order_among_single_messages(world, monkeypatch, seed):
+    """Pages are small, so recipients leave and join a list's queue at different times. Two have a second edge."""
+    monkeypatch.setattr("coordinator.forwarding.stream.PAGE_BYTES", 1_500)
+    monkeypatch.setattr("coordinator.forwarding.deferred.MAX_BYTES", 30_000)
+    chance, edges = Random(seed), [Edge(world, is_local=seed % 2), Edge(world, "gw2")]
+    expected = {name: [] for name in FLEET[:12]}
+    clients = await connect(edges[0], expected)
+    for number in range(150):
+        first, *world.companions = chance.choice([FLEET[:12]] * 4 + [FLEET[3:8], [chance.choice(FLEET[:12])]])
+        payloads = world.route(1, client_id=first)
+        for name in (first, *world.companions):
+            expected[name] += payloads
+        if number in (40, 90):
+            edges[1].open(client_id=FLEET[number // 10])
+        elif chance.random() < 0.02:
+            world.move_partition()
+        await world.run(chance.choice([0, 1, 1, 2, 20]))
+    await world.run(500)
+    for buffer in edges[1].devices._buffers.values():
+        assert [one.value for one in buffer.unsent] == expected[buffer.client_id]
+    assert await drain(edges[0], clients) == list(expected.values())
