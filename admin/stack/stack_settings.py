@@ -13,8 +13,8 @@ from configuration.catalog import SETTINGS
 from configuration.cluster_settings import CLIENT_TYPES, parse_client_type
 from configuration.model import upper_case_environment
 from contracts.cluster_settings import STORE, RecordedSetting
-from contracts.record_format import Sharing, sharing_in
-from contracts.state_record import GatewayState, unresponsive_after
+from contracts.record_format import NEWEST_FORMAT, Sharing, sharing_in
+from contracts.state_record import EDGE, GatewayState, unresponsive_after
 from contracts.wall_clock import epoch_ms
 from kafkaio.agreement import Agreement
 from kafkaio.settings_log import SettingsLog
@@ -50,7 +50,7 @@ def record_settings(
                 connected = opened.enter_context(closing(open_store(store_url, prefix=cluster.topics.prefix)))
                 connected.check_requirements()
                 store = IdentifiedStore(connected, store_url)
-            if sharing is not None or (cluster.is_embedded and sharing_in(log.settings) is None):
+            if sharing is not None or (cluster.is_embedded and _is_upgrade_due(log)):
                 agreement.change((sharing or Sharing()).recorded_by(author))
             for name in (STORE, *values):
                 if not (cluster.is_embedded or _is_own(log, name, author)):
@@ -65,6 +65,15 @@ def record_settings(
                 agreement.require(RecordedSetting(name, value, author) for name, value in values.items())
     except StoreError as error:
         raise AdminError(f"Cannot check the session store: {error}.") from error
+
+
+def _is_upgrade_due(log: SettingsLog) -> bool:
+    """An old node that has joined the stack's Kafka may still wait for it, however old its report is."""
+    return sharing_in(log.settings) is None and all(
+        one.is_stopped or one.role == EDGE or one.record_format >= NEWEST_FORMAT
+        for one in log.reports()
+        if isinstance(one, GatewayState)
+    )
 
 
 def _is_own(log: SettingsLog, name: str, author: str) -> bool:

@@ -30,7 +30,7 @@ from sluicemq.formats.topics import Shape
 REFRESH_SECONDS = 2.0
 """How often the target topics are checked while a query runs."""
 STALE_RECORDS = 10_000
-"""New subscription records that justify a new table early. Publishes start to wait at about 17,000 matching routes."""
+"""New subscription records that justify a new table early. Publishes can start to wait at 17,000 matching routes."""
 BACKLOG_RECORDS = 1_000_000
 """A query that starts further behind needs a while to reach the markers at the log's end."""
 REMOVED_MS = 7 * 86_400_000

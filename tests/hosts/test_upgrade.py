@@ -3,7 +3,7 @@
 import pytest
 
 from bench.chaos.history import GATEWAY
-from tests.hosts.recipe import GATEWAYS, H3, MACHINES, select_release
+from tests.hosts.recipe import GATEWAYS, H3, MACHINES, SLUICEMQ, select_release
 from tests.hosts.releases import CURRENT, PREVIOUS
 from tests.hosts.traffic import checked_traffic
 from tests.hosts.units import ADMIN, GATEWAY_UNITS, RECIPE, ROUTERS, SINK, run_only
@@ -43,4 +43,5 @@ def test_a_rolling_upgrade(results):
             for unit in GATEWAY_UNITS:
                 restart(unit)
         restart(ADMIN)
+        H3.sh(f"{SLUICEMQ} cluster upgrade")
     assert all(runs_from(unit, CURRENT) and not runs_from(unit, PREVIOUS) for unit in RECIPE)

@@ -18,6 +18,7 @@ from contracts import session_record, state_record
 from contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE, RecordedSetting
 from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_log import PartitionBatch, Position, Repeats
+from contracts.record_format import Sharing, sharing_in
 from contracts.session_event import APPLICATION, DEVICE
 from contracts.state_record import SESSION_SINK, GatewayState, SinkState
 from contracts.topic_overrides import TopicOverrides
@@ -213,6 +214,13 @@ def test_up_does_not_take_over_a_running_cluster(cluster):
     Agreement(cluster.log()).change(RecordedSetting(STORE, "", "an operator"))
     with pytest.raises(AdminError, match="an operator"):
         cluster.up("second", "b", is_embedded=False)
+
+
+def test_up_finishes_an_upgrade_only_when_the_old_nodes_have_stopped(cluster):
+    for is_stopped, expected in ((False, None), (True, Sharing())):
+        cluster.report(GatewayState("joined", 1, 5.0, "b", 1, is_stopped=is_stopped))
+        cluster.up("data", "a", is_embedded=True)
+        assert sharing_in(cluster.log().settings) == expected
 
 
 def test_the_command_changes_a_setting(cluster, tmp_path, monkeypatch, capsys):

@@ -38,7 +38,10 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 
 @pytest.mark.long
-async def test_upgrade_from_the_first_release(tmp_path):
+async def test_upgrade_from_the_first_release(tmp_path, monkeypatch):
+    monkeypatch.setattr(
+        "admin.stack.stack_settings._is_upgrade_due", lambda _: False
+    )  # an old node joins later
     release, data = Release(FIRST, tmp_path / "release", SETTINGS), tmp_path / "data"
     with release.stack(data) as first:
         [old] = first.mqtt
