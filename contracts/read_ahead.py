@@ -66,9 +66,8 @@ class ReadAheadBudget(Generic[Holder]):
 
     def make_room(self, may_evict: Callable[[Holder], bool]) -> None:
         """Evict queues until half is free, or none of the others may be evicted."""
-        if self.has_room:
-            return
-        for holder in sorted(filter(may_evict, self._sizes), key=self._sizes.__getitem__, reverse=True):
+        candidates = () if self.has_room else filter(may_evict, self._sizes)
+        for holder in sorted(candidates, key=self._sizes.__getitem__, reverse=True):
             self.total -= self._sizes.pop(holder, (0, 0))[1]
             holder.evict()
             if self.has_room:

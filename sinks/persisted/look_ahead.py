@@ -45,7 +45,8 @@ class LookAhead(Iterator[pa.RecordBatch]):
         self._read()
         for offset in [at for at in self._acked if at < fold.next_offset]:
             for client_id in self._acked.pop(offset):
-                if (changes := fold.clients.get(client_id)) is not None and changes.added.pop(offset, None):
+                if (changes := fold.clients.get(client_id)) is not None and offset in changes.added:
+                    del changes.added[offset]
                     self._omitted.setdefault(client_id, set()).add(offset)
 
     def without_omitted(self, records: Sequence[Message | Event]) -> Sequence[Message | Event]:

@@ -178,6 +178,7 @@ BY_ANNOTATION: dict[str, st.SearchStrategy[Any]] = {
     "str | None": st.none()
     | st.text(max_size=20)
     | records.map(lambda value: value.decode(errors="replace")),
+    "Container[str] | None": st.none() | st.frozensets(st.text(max_size=2)),
     "bytes": records,
     "bytes | None": st.none() | records,
     "Sequence[tuple[str, bytes | None]]": header_lists,

@@ -223,11 +223,29 @@ def test_up_finishes_an_upgrade_only_when_the_old_nodes_have_stopped(cluster):
         assert sharing_in(cluster.log().settings) == expected
 
 
-def test_the_command_changes_a_setting(cluster, tmp_path, monkeypatch, capsys):
-    sluicemq = Command(tmp_path, monkeypatch, capsys)
+@pytest.fixture
+def sluicemq(cluster, tmp_path, monkeypatch, capsys):
+    command = Command(tmp_path, monkeypatch, capsys)
     monkeypatch.setattr("admin.cli.kafka_options.check_access", lambda *_, **__: True)  # the mock has no ACLs
     monkeypatch.setenv("TB_KAFKA_SERVERS", cluster.kafka)
     monkeypatch.setenv("TB_KAFKA_TOPIC_PREFIX", cluster.topics.prefix)
+    return command
+
+
+def test_an_upgrade_is_refused_while_an_old_node_runs_and_is_audited_once(cluster, sluicemq):
+    sluicemq.works("blocked add lamp")  # creates the database
+    old = GatewayState("gw7", epoch_ms(), 3_600.0, "b", 1)
+    cluster.report(old)
+    assert "gateway gw7" in sluicemq.fails("cluster upgrade", status=1)
+    assert sharing_in(cluster.log().settings) is None
+    cluster.report(replace(old, record_format=2))
+    sluicemq.works("cluster upgrade")
+    assert sharing_in(cluster.log().settings) == Sharing()
+    assert "already" in sluicemq.works("cluster upgrade").out
+    assert sluicemq.works("audit list --json").out.count("Upgraded the cluster") == 1
+
+
+def test_the_command_changes_a_setting(cluster, sluicemq, monkeypatch):
     cluster.join("a", {APPLICATION_CLIENTS: ""})
     for line, cause in (
         ("LISTENER_TCP_BIND_PORT 1", "not a setting of the whole cluster"),

@@ -26,7 +26,7 @@ class RedisFaults:
     def __init__(self, store):
         self._client, self._pattern = store._client, f"{store._prefix}:*"
         self._eval, self._client.eval = self._client.eval, self._failing_eval
-        self._client.config_set("appendonly", "no")  # an fsync for each command would dominate
+        self._client.config_set("appendfsync", "no")  # an fsync for each command would dominate
 
     def _failing_eval(self, script, *arguments):
         if self.commands_left is not None:

@@ -54,7 +54,9 @@ class Setting:
         self.counters = Counters()
         memory = DeliveryMemory(1 << 30, self.counters)
         self.buffer = Buffer("c", 0, 100, 10_000, 10, memory.read_ahead, list)
-        self.sender = Sender(self.client, "log", self.counters, self.client.find, memory.writes, memory.decoder)
+        self.sender = Sender(
+            self.client, "log", self.counters, self.client.find, memory.writes, memory.decoder
+        )
         self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, ())
 
     def load(self, messages, received=(), sent=(), last_offset=None):
