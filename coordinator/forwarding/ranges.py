@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from array import array
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 
 from contracts.client_offsets import client_offsets
 from contracts.overflow import Overflow
-from contracts.persisted_log import Position, Repeats, unfinished_in
+from contracts.persisted_log import Position, Repeats, has_offset, is_shared, unfinished_in
 from contracts.persisted_record import LIST_SEPARATOR, Event, EventKind, Message, encode_key, memory_of
 from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
@@ -22,6 +23,9 @@ from sluicemq.formats.errors import RecordError
 
 _SCAN_BYTES = 8 << 20  # bounds the memory and the duration of one scan
 _FOLLOWED = 5_000  # records that are decoded before the caller can stop
+_REPLAYED = (
+    100_000  # records of one partition; a router saves its position about every 5 s, and repeats the rest
+)
 
 
 class OffsetRangeReader:
@@ -101,7 +105,10 @@ class OffsetRangeReader:
             return ()
         records = self.follow(partition, key, offsets.start, end)
         loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._slow_thread, unfinished_in, records, offsets, is_wanted)
+        found = await loop.run_in_executor(self._slow_thread, unfinished_in, records, offsets, is_wanted)
+        if is_wanted is is_shared:  # dispatchers write each message once
+            return found
+        return await loop.run_in_executor(self._slow_thread, self._originals, partition, key, found)
 
     async def unsettled(self, partition: int, key: str, overflow: Overflow, end: int) -> Sequence[int]:
         """As `unfinished`, for an overflow's newest messages, which no forwarder has given up yet."""
@@ -124,8 +131,17 @@ class OffsetRangeReader:
             offsets = range(max(overflow.first, overflow.last - span), overflow.last + 1)
             found = unfinished_in(raising_floor(offsets.start), offsets, lambda _: True)
             if offsets.start <= floor:
-                return [offset for offset in found if offset >= floor]
+                return self._originals(partition, key, [offset for offset in found if offset >= floor])
             span *= 4
+
+    def _originals(self, partition: int, key: str, offsets: Sequence[int]) -> Sequence[int]:
+        """Those of a search's results that repeat no message from before the search's start."""
+        originals, repeats = array("Q"), Repeats()
+        for record in self.follow(partition, key, offsets[0] - _REPLAYED, offsets[-1] + 1) if offsets else ():
+            is_original = isinstance(record, Message) and not _is_repeat(repeats, record)
+            if is_original and has_offset(offsets, record.offset):
+                originals.append(record.offset)
+        return originals
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""
