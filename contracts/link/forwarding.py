@@ -60,8 +60,8 @@ class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """After the loss of a node, that may be any of so many oldest QoS 2 messages."""
     counts_memory: bool = False
     """Whether a message costs its `Message.memory_bytes` of credit. An edge before 0.5.0 counts only payloads."""
-    is_repeated: bool = False
-    """Whether the connection has asked before, so that its client may have been connected for some time."""
+    is_late: bool = False
+    """Whether its client may have been connected for some time: it has asked before, or was accepted offline."""
     asked_at_ms: int = 0
     """The same holds if the request is old, as after a forwarder's freeze."""
     payload_cache: _Count = 0

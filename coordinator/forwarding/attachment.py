@@ -41,7 +41,7 @@ class Attachment:
         self.next_offset = resume.next_offset if resume else 0
         """Where it has to catch up from. Earlier messages are ignored."""
         self.backlog_end = resume.backlog_end if resume else 0
-        is_late = attach.is_repeated or epoch_ms() - attach.asked_at_ms > _LATE_MS
+        is_late = attach.is_late or epoch_ms() - attach.asked_at_ms > _LATE_MS
         self.connected_from = 0 if is_late else None
         """Records from this offset on may have been written while its client was connected."""
         self.sent = attach.sent

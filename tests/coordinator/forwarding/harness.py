@@ -201,8 +201,9 @@ class Edge:
         self.relay = Relay(services, TOPICS.of_attachments(1), self.world, None)
         self.link.change_coordinator(services)
 
-    def open(self, receive_maximum=10, client_id="c", sent_at_qos_2=()):
+    def open(self, receive_maximum=10, client_id="c", sent_at_qos_2=(), handle=None):
         self.client = FakeConnection(client_id, receive_maximum)
+        self.client.handle = handle
         self.local.add(self.client, "a", Subscription(2))
         self.devices.open(self.client, sent_at_qos_2)
 

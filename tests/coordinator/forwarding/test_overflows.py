@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from contracts.persisted_record import EventKind
+from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish, PubRel
 from stores import Limits, open_store
@@ -45,6 +46,9 @@ async def client(world, server, limit, monkeypatch):
 class Client:
     """It has a window of two, and its edge a buffer of ten."""
 
+    replay_lag = -1
+    """Unless it is negative, a second generation of the router repeats each message after so many others."""
+
     def __init__(self, world, limit):
         self.world, self.edge = world, Edge(world, max_queued=4)
         self.is_connected, self.sent, self.has_qos_2 = False, (), False
@@ -55,9 +59,11 @@ class Client:
 
     def publish(self, count, qos=1):
         self.has_qos_2 |= qos == 2
-        payloads = self.world.route(count, qos)
-        self.plain += payloads
-        self.queued += payloads
+        for _ in range(count):
+            self.plain += self.world.route(1, qos)
+            self.queued.append(self.plain[-1])
+            if len(self.plain) > self.replay_lag >= 0:
+                self.world.route(1, qos, first=len(self.plain) - 1 - self.replay_lag)
 
     def dispatch(self, count, qos=1):
         for number in range(len(self.shared), len(self.shared) + count):
@@ -225,6 +231,33 @@ async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause, m
     assert (list(client.acknowledged), await client.dropped()) == (client.plain[LIMIT:], LIMIT)
 
 
+@pytest.mark.parametrize("replay_lag", [0, 3, 20])
+async def test_a_search_of_the_log_skips_duplicates_of_earlier_messages(client, replay_lag):
+    world, client.replay_lag = client.world, replay_lag
+    client.publish(30 + LIMIT)
+    world.sink()
+    client.publish(2)
+    before_load = len(world.log)
+    await client.connect()
+    world.sink(before_load)  # so the overflow outlasts the load, and then begins at a duplicate
+    await client.drain()
+    await client.leave()
+    world.close()
+    await client.connect()
+    client.publish(2 * LIMIT)
+    world.sink()
+    world.add_forwarder()
+    await client.drain()
+    assert list(client.acknowledged) == client.plain[30:]
+
+
+async def test_what_is_trimmed_between_an_offline_edges_connack_and_the_grant_arrives(client):
+    client.publish(3 * LIMIT)
+    client.world.sink()
+    await client.edge.connect(handle=SessionHandle("c", is_provisional=True))
+    assert await client.edge.drain() == client.plain
+
+
 @pytest.mark.parametrize("keeps_offsets", [True, False], ids=["offsets", "reload"])
 @pytest.mark.parametrize(("seed", "limit"), list(enumerate(LIMITS)))
 async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed, keeps_offsets, monkeypatch):
@@ -235,6 +268,7 @@ async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed,
     sources = [[client.publish], [client.dispatch], [client.publish, client.dispatch]][seed % 3]
     world = client.world
     world.companions = "bd"[: (seed + keeps_offsets) % 3]
+    client.replay_lag = (-1, 0, 3)[(seed // 2 + keeps_offsets) % 3]
 
     async def do(*steps):
         for step in steps:

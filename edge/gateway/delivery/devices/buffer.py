@@ -31,13 +31,15 @@ class Buffer:
         budget: ReadAheadBudget[ReadAhead],
         evicted: Callable[[], None],
         sent: tuple[int, ...] | None = (),
+        *,
+        has_connack: bool = False,
     ) -> None:
         """The forwarder queues up to `max_messages` and `max_bytes`; `in_flight` is the MQTT window.
 
         `evicted` must attach it again. `sent` is as in `Attach`, or None if it is unknown.
         """
         self._sent = sent
-        self._has_asked = False
+        self._is_late = has_connack
         self.client_id, self.attachment = client_id, attachment
         self._max_bytes = self._full_window = max(min(max_bytes, WINDOW_BYTES), 1)
         self.ahead = ReadAhead(budget, self._full_window, self._rewind)
@@ -75,7 +77,7 @@ class Buffer:
             resume = Resume(self._next_offset, backlog.end, backlog.deduplication, offsets)
         self._is_current = False
         self._freed_messages = self._freed_bytes = 0
-        is_repeated, self._has_asked = self._has_asked, True
+        is_late, self._is_late = self._is_late, True
         return (
             Attach(
                 self.client_id,
@@ -85,7 +87,7 @@ class Buffer:
                 sent,
                 most_unknown,
                 counts_memory=True,
-                is_repeated=is_repeated,
+                is_late=is_late,
                 asked_at_ms=epoch_ms(),
                 payload_cache=payload_cache,
             ),

@@ -55,6 +55,7 @@ class Devices(Feeds[Feed]):
             self._memory.read_ahead,
             partial(self._evicted, connection),
             sent_at_qos_2,
+            has_connack=connection.handle is not None and connection.handle.is_provisional,
         )
         self._streams.attach(buffer, partial(self._changed, connection))
 
