@@ -292,7 +292,7 @@ def test_only_more_than_a_few_records_need_a_worker(
 def test_a_failing_worker_is_named_until_a_batch_succeeds(spark, log, tmp_path, monkeypatch):
     log.messages("c", 20)
     with monkeypatch.context() as patch:
-        patch.setattr(PersistedDestination, "_work", lambda *_: lambda _: __import__("not_installed"))
+        patch.setattr(PersistedDestination, "_work", lambda *_, **__: lambda _: __import__("not_installed"))
         with running_sink(spark, log, StoreSettings(f"sqlite:///{tmp_path}/store.db")) as sink:
             check = QueryCheck(sink.supervisor)
             eventually(lambda: sink.supervisor.restarts)
@@ -342,4 +342,4 @@ def test_a_broadcast_waits_for_acknowledgements_beyond_its_batch(spark, log, set
     monkeypatch.setattr("sinks.persisted.destination.read_log", read_later)
     counters = store_all(spark, log, settings).progress.total
     assert (counters.records, counters.stored) == (2, 1)
-    assert [one.value for one in store.backlog(log.partition_of(offline), offline).messages] == [bytes(5_000)]
+    assert [one.value for one in store.backlog(log.partition_of(target), offline).messages] == [bytes(5_000)]

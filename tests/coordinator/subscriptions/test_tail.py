@@ -19,6 +19,7 @@ from coordinator.services import Services
 from coordinator.subscriptions.service import SubscriptionService
 from edge.gateway.link.replies import ask
 from kafkaio.appender import Appender
+from kafkaio.recipient_lists import NO_LISTS
 from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
 from telemetry.counters import Counters
 from tests.links import FakeLink
@@ -45,6 +46,7 @@ class Setting:
             counters=self.counters,
             partitions={self.topic: 2},
             services=services,
+            lists=NO_LISTS,
             logs=Logs(cluster.topics, 2, self.appender),
         )
         self.service = SubscriptionService(context)
