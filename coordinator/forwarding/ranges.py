@@ -136,12 +136,15 @@ class OffsetRangeReader:
 
     def _originals(self, partition: int, key: str, offsets: Sequence[int]) -> Sequence[int]:
         """Those of a search's results that repeat no message from before the search's start."""
-        originals, repeats = array("Q"), Repeats()
-        for record in self.follow(partition, key, offsets[0] - _REPLAYED, offsets[-1] + 1) if offsets else ():
-            is_original = isinstance(record, Message) and not _is_repeat(repeats, record)
-            if is_original and has_offset(offsets, record.offset):
-                originals.append(record.offset)
-        return originals
+        span = _FOLLOWED
+        while offsets:
+            originals, is_certain = _originals_in(
+                self.follow(partition, key, offsets[0] - span, offsets[-1] + 1), offsets
+            )
+            if is_certain or span >= min(offsets[0], _REPLAYED):
+                return originals
+            span = _REPLAYED
+        return ()
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""
@@ -152,6 +155,24 @@ class OffsetRangeReader:
         self._stopping.set()
         for thread in (self.thread, self._slow_thread):
             thread.shutdown(wait=True, cancel_futures=True)
+
+
+def _originals_in(records: Iterable[Message | Event], offsets: Sequence[int]) -> tuple[Sequence[int], bool]:
+    """Also whether earlier records cannot change that: each source has had an acknowledged message, which is no duplicate."""
+    originals, repeats = array("Q"), Repeats()
+    earlier: dict[int, int] = {}
+    sources, acknowledged = set[int](), set[int]()
+    for record in records:
+        if isinstance(record, Event):
+            if record.kind is EventKind.ACKED:
+                acknowledged.update(earlier.pop(at) for at in record.offsets if at in earlier)
+        elif not _is_repeat(repeats, record):
+            if record.offset < offsets[0]:
+                earlier[record.offset] = record.source_partition
+            elif has_offset(offsets, record.offset):
+                originals.append(record.offset)
+                sources.add(record.source_partition)
+    return originals, sources <= acknowledged
 
 
 def _begin(start: Position | None) -> int:
