@@ -158,7 +158,7 @@ class OffsetRangeReader:
 
 
 def _originals_in(records: Iterable[Message | Event], offsets: Sequence[int]) -> tuple[Sequence[int], bool]:
-    """Also whether earlier records cannot change that: each source has had an acknowledged message, which is no duplicate."""
+    """Also whether that is certain: each source has an earlier message that was acknowledged, and so is original."""
     originals, repeats = array("Q"), Repeats()
     earlier: dict[int, int] = {}
     sources, acknowledged = set[int](), set[int]()
