@@ -9,7 +9,7 @@ from functools import partial
 import msgspec
 
 from bench.chaos.context import RunContext
-from bench.chaos.history import NEVER, Change, Message, PresenceArrival
+from bench.chaos.history import NEVER, Change, Connection, Message, PresenceArrival
 from bench.chaos.plan import PresencePlan, PublisherPlan, SubscriberPlan
 from bench.chaos.roamer import Roamer
 from contracts.presence_record import PresenceChange, topic_of
@@ -40,6 +40,8 @@ class Publisher(Roamer):
         self._history.publishers.update({topic: plan.name for topic, _ in plan.topics})
         self._retaining = context.options.random(f"{plan.name} retains")
         self._in_flight: dict[asyncio.Future[int], Message] = {}
+        self._unprepared: Client | None = None
+        """It resends with its CONNACK, so on a busy loop an answer can precede `_prepare`."""
 
     @property
     def is_drained(self) -> bool:
@@ -78,7 +80,12 @@ class Publisher(Roamer):
         done.add_done_callback(partial(self._acknowledged, flow))
         return True
 
+    async def _dial(self, client: Client, connection: Connection) -> None:
+        self._unprepared = client
+        await super()._dial(client, connection)
+
     async def _prepare(self, client: Client, _session_present: bool) -> None:
+        self._unprepared = None
         flows = {flow.message.tag: flow for flow in client.session.outbound.unfinished()}
         for done, message in self._in_flight.items():
             message.sent_through.append(self.node)
@@ -89,6 +96,8 @@ class Publisher(Roamer):
 
     def _acknowledged(self, flow: Delivery, done: asyncio.Future[int]) -> None:
         message, reason = self._in_flight.pop(done), done.result()
+        if self._unprepared is not None and self._unprepared.connected.done():
+            message.sent_through.append(self.node)
         node = message.sent_through[-1]
         self._record(f"completed {message} id={flow.packet_id} reason={reason:#04x}")
         if reason not in _ACCEPTED:
