@@ -3,13 +3,14 @@
 import asyncio
 import subprocess
 import sys
+import time
 from contextlib import AsyncExitStack, ExitStack, contextmanager
 from dataclasses import replace
 
 import paho.mqtt.client as paho
 import pytest
 
-from admin.cluster.formats import format_problem
+from admin.cluster.formats import format_problem, old_components
 from admin.cluster.states import StateView
 from admin.stack import gateway, router, sink
 from admin.stack.data_folder import locked_data_folder
@@ -124,11 +125,27 @@ class Traffic:
         return [payload for at, payload in self.received[client_id] if at == topic]
 
 
-async def finish_upgrade(kafka):
-    command = [sys.executable, "-m", "admin", "cluster", "upgrade", "--kafka", kafka]
+async def sluicemq(kafka, *arguments):
+    command = [sys.executable, "-m", "admin", *arguments, "--kafka", kafka]
     done = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True)
     done.stderr = " ".join(done.stderr.split())
     return done
+
+
+async def finish_upgrade(kafka):
+    return await sluicemq(kafka, "cluster", "upgrade")
+
+
+async def wait_until_upgrade_is_due(kafka):
+    """The release's stack kills a router whose handover takes 20 s. As the manual says, that one is then removed."""
+    deadline = time.monotonic() + SECONDS
+    while True:
+        view = StateView.of((await asyncio.to_thread(SettingsLog(kafka, TOPICS).read)).reports())
+        if not (old := old_components(view)):
+            assert "sluicemq cluster upgrade" in format_problem(view)
+            return
+        assert time.monotonic() < deadline, old
+        await sluicemq(kafka, "status", "--forget-router", "router")
 
 
 def listed_kinds(kafka):
@@ -175,18 +192,7 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
         running.callback(publishing.cancel)
         await traffic.arrives(20)
 
-        create = [
-            sys.executable,
-            "-m",
-            "admin",
-            "topics",
-            "create",
-            "--kafka",
-            old.kafka,
-            "--partitions",
-            "1",
-        ]
-        await asyncio.to_thread(subprocess.run, create, check=True)
+        assert (await sluicemq(old.kafka, "topics", "create", "--partitions", "1")).returncode == 0
         for name, part, milestone in (
             ("router", router.router_part(data, old.kafka, 1, name="router2"), router.STARTED),
             ("sink", sink.sink_part(data, old.kafka, sink.Sinks(old.store)), sink.STARTED),
@@ -200,8 +206,7 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
             await start(gateway_part(address, old.kafka, old.store, SETTINGS), gateway.ROUTED)
             await traffic.arrives(traffic.sent)
 
-        log = await asyncio.to_thread(SettingsLog(old.kafka, TOPICS).read)
-        assert "sluicemq cluster upgrade" in format_problem(StateView.of(log.reports()))
+        await wait_until_upgrade_is_due(old.kafka)
         assert not await asyncio.to_thread(listed_kinds, old.kafka)
         assert (await finish_upgrade(old.kafka)).returncode == 0
         async with asyncio.timeout(SECONDS):
