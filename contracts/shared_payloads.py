@@ -35,6 +35,7 @@ class RecentlyUsed(Generic[T]):
         if (entry := self._entries.get(digest)) is not None:
             self._entries.move_to_end(digest)
             return entry[0]
+        size = max(size, SMALLEST_PAYLOAD)
         if size <= self.max_bytes:
             self._entries[digest] = value, size
             self._size += size
@@ -50,4 +51,4 @@ _LOCK = threading.Lock()
 def interned(digest: bytes, payload: bytes) -> bytes:
     """The object that this process has recently used for a payload, if any. Any thread may call it."""
     with _LOCK:
-        return _INTERNED.use(digest, payload, max(len(payload), SMALLEST_PAYLOAD))
+        return _INTERNED.use(digest, payload, len(payload))

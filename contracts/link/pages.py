@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from contracts.link import messages
 from contracts.link.forwarding import Delivery, Page
 from contracts.persisted_record import MESSAGE_BYTES, Message
-from contracts.shared_payloads import SMALLEST_PAYLOAD, RecentlyUsed
+from contracts.shared_payloads import RecentlyUsed
 from sluicemq.formats.errors import RecordError
 
 _ENCODING_BYTES = 135  # per message: field names and numbers
@@ -46,7 +46,7 @@ class PageWriter:
                 size -= len(message.value)
             else:
                 self._payloads[digest] = message.value
-            self._sent.use(digest, True, max(len(message.value), SMALLEST_PAYLOAD))
+            self._sent.use(digest, True, len(message.value))
             message = replace(message, value=b"")
         self._indexes[id(message.headers)] = len(self._shared)
         self._shared.append((message, at_ms))
@@ -90,7 +90,7 @@ def decode_page(data: bytes, cache: RecentlyUsed[bytes]) -> Page:
     shared = [(_with_payload(message, page, cache), at_ms) for message, at_ms in page.shared]
     for message, _ in shared:  # afterwards, because this evicts others
         if message.digest:
-            cache.use(message.digest, message.value, max(len(message.value), SMALLEST_PAYLOAD))
+            cache.use(message.digest, message.value, len(message.value))
     for delivery in page.deliveries:
         is_mixed = bool(delivery.messages)
         try:

@@ -5,13 +5,24 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from contracts.persisted_record import Message
+from contracts.persisted_record import MESSAGE_BYTES, Message
 from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
 from edge.gateway.delivery.decoding import Decoder
 from edge.gateway.delivery.large_writes import Claim, LargeWrites, claim_for
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from telemetry.counters import Counters
+
+_SMALL_WINDOW = 64  # messages
+
+
+def read_ahead_limits(max_queued: int, max_queued_bytes: int) -> tuple[int, int]:
+    """How many messages and bytes of memory are read ahead for one client.
+
+    A small message takes far more memory than its size, so a low byte limit alone would allow only a few for each
+    round trip to Kafka.
+    """
+    return max_queued, max(max_queued_bytes, MESSAGE_BYTES * min(max_queued, _SMALL_WINDOW))
 
 
 class ReadAhead:

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from types import SimpleNamespace
 
 import pytest
 
@@ -109,7 +110,8 @@ async def test_an_acknowledged_message_is_never_sent_again(world, edge):
 @pytest.mark.parametrize(
     "limit", [{"max_queued": 20}, {"max_bytes": 20_000}, {"max_queued": 0, "max_bytes": 0}]
 )
-async def test_a_slow_client_is_sent_one_window_and_loses_nothing(world, limit):
+async def test_a_slow_client_is_sent_one_window_and_loses_nothing(world, limit, monkeypatch):
+    monkeypatch.setattr("edge.gateway.delivery.read_ahead._SMALL_WINDOW", 0)
     edge, gate = Edge(world, **limit), Counted(2)
     await edge.connect()
     edge.client.core.pace(gate)
@@ -254,7 +256,7 @@ async def test_a_damaged_stored_message_is_skipped(world, edge, monkeypatch, dam
 
 async def test_a_late_pubrec_from_an_earlier_node_gets_one_pubrel_after_a_reload(world, monkeypatch):
     monkeypatch.setattr("coordinator.forwarding.backlog._MOST_ENCODED", 0)
-    edge = Edge(world, max_bytes=1)
+    edge = Edge(world, max_queued=1, max_bytes=1)
     world.route(2, qos=2)
     await edge.connect()
     assert len(await edge.next()) == 1
@@ -298,6 +300,22 @@ async def test_connack_does_not_wait_long_for_a_forwarder(edge, monkeypatch):
     edge.open()
     edge.devices.when_confirmed(edge.client, ready.set)
     assert await asyncio.wait_for(ready.wait(), 60)
+
+
+async def test_packets_wait_for_a_queue_whose_first_page_follows_the_connack(world, edge):
+    queued = world.route(30)
+    edge.open(handle=SimpleNamespace(session_present=True, is_provisional=False, may_decline=False))
+    edge.devices.attach(edge.client)
+    assert edge.client.progress() is not None
+    assert await edge.drain() == queued
+    assert edge.client.progress() is None
+
+
+async def test_a_small_byte_limit_still_lets_a_window_of_small_messages_through(world):
+    queued = world.route(40)
+    edge = Edge(world, max_queued=50, max_bytes=4_608)
+    await edge.connect(receive_maximum=10)
+    assert [packet.payload for packet in await edge.next()] == queued[:10]
 
 
 @pytest.mark.parametrize("seed", range(8))

@@ -16,7 +16,7 @@ from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Sta
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.readers import Readers
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.read_ahead import DeliveryMemory
+from edge.gateway.delivery.read_ahead import DeliveryMemory, read_ahead_limits
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.states import State
@@ -41,7 +41,9 @@ class Applications(Feeds[ApplicationFeed]):
         config = context.config
         self._topics = config.topics
         self._deduplication = deduplication
-        self._bounds = Bounds(config.max_queued, config.max_queued_bytes, config.application_replay_rate)
+        self._bounds = Bounds(
+            *read_ahead_limits(config.max_queued, config.max_queued_bytes), config.application_replay_rate
+        )
         self._readers = Readers(config.connection, is_remote=context.link.is_remote)
         self._reporting = ProgressReporter(events.send)
 

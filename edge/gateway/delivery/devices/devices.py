@@ -17,10 +17,10 @@ from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.devices.turns import Turns
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.read_ahead import DeliveryMemory
+from edge.gateway.delivery.read_ahead import DeliveryMemory, read_ahead_limits
 from edge.gateway.matching.local import LocalSubscriptions
 
-_CONFIRMATION_TIMEOUT = 2.0  # seconds; without a forwarder, a client can still publish and receive QoS 0
+_CONFIRMATION_TIMEOUT = 2.0  # seconds; without a forwarder, a client still gets its CONNACK
 
 
 class Devices(Feeds[Feed]):
@@ -37,7 +37,7 @@ class Devices(Feeds[Feed]):
         super().__init__(context, local, events, memory)
         self._streams = streams
         self._topic = context.config.topics.persisted
-        self._limits = context.config.max_queued, context.config.max_queued_bytes
+        self._limits = read_ahead_limits(context.config.max_queued, context.config.max_queued_bytes)
         self._acknowledgements = Acknowledgements(context.link)
         self._turns = Turns(self.pump)
         self._attachments = count()
@@ -60,10 +60,7 @@ class Devices(Feeds[Feed]):
         self._streams.attach(buffer, partial(self._changed, connection))
 
     def when_confirmed(self, connection: Connection, ready: Callable[[], None]) -> None:
-        """Call back after the forwarder's first page, or a timeout.
-
-        Only with a forwarder that answers can the client's packets wait for its queued messages (I15).
-        """
+        """Call back after the forwarder's first page, or a timeout."""
         if self._buffers[connection].position is not None:
             ready()
         else:
@@ -82,7 +79,11 @@ class Devices(Feeds[Feed]):
         feed = Feed(sender, buffer, self._acknowledgements, self._streams.replenish, sent, requeuing)
         self._feeds[connection] = feed
         connection.feed, handle = feed, connection.handle
-        if handle is not None and handle.session_present and buffer.position is not None:
+        if (
+            handle is not None
+            and handle.session_present
+            and not (handle.is_provisional and buffer.position is None)
+        ):
             connection.send_first(feed.progress)
         self._loop.call_soon(self.pump, connection)  # after CONNACK
 

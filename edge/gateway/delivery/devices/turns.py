@@ -30,9 +30,12 @@ class Turns:
 
     def _serve(self) -> None:
         deadline = time.monotonic() + _SLICE
-        while self._waiting:
-            self._pump(self._waiting.popitem(last=False)[0])
-            if time.monotonic() > deadline:
+        try:
+            while self._waiting:
+                self._pump(self._waiting.popitem(last=False)[0])
+                if time.monotonic() > deadline:
+                    break
+        finally:
+            self._is_due = bool(self._waiting)
+            if self._is_due:
                 self._loop.call_soon(self._serve)
-                return
-        self._is_due = False

@@ -49,6 +49,9 @@ class FakeConnection:
         """There may be something to send."""
         self.has_changed.set()
 
+    def send_first(self, progress):
+        self.progress = progress
+
     def write_output(self):
         self.is_congested = self.fills_socket
 
