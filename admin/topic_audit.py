@@ -21,7 +21,7 @@ from contracts.record_sizes import (
     required_record_bytes,
     sized_for,
 )
-from contracts.topic_overrides import TopicOverrides
+from contracts.topic_overrides import RETENTION, SEGMENT_AGE, TopicOverrides
 from kafkaio.admin.topic_admin import TopicState
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
@@ -29,7 +29,7 @@ from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""
 REPLICATION = "replication factor"
-ADVISORY = frozenset({"segment.bytes", REPLICATION, MIN_IN_SYNC, UNCLEAN_ELECTION})
+ADVISORY = frozenset({"segment.bytes", SEGMENT_AGE, REPLICATION, MIN_IN_SYNC, UNCLEAN_ELECTION})
 
 
 def is_advisory(difference: Difference) -> bool:
@@ -110,7 +110,8 @@ class TopicAudit:
         except ContractError:
             pass  # The name does not end in a node id.
         # The operator chooses the settings of APPLICATION topics, apart from a minimum record size.
-        config = {name: value for name, value in state.config.items() if name == "cleanup.policy"}
+        chosen = () if RETENTION in self.overrides.of(state.name) else (RETENTION, SEGMENT_AGE)
+        config = {name: value for name, value in state.config.items() if name in ("cleanup.policy", *chosen)}
         required = required_record_bytes(state.name, self.packet_bytes)
         is_small = int(state.effective.get(RECORD_LIMIT, 0)) < required
         if is_small and state.name.startswith(self.names.application_prefix):

@@ -7,11 +7,12 @@ from collections.abc import Iterable, Sequence
 
 from admin.clients.outcomes import recorded
 from admin.errors import AdminError
-from admin.formatting import counted
+from admin.formatting import counted, duration
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import Difference
 from admin.topic_audit import REPLICATION, TopicAudit, is_marker_retention
-from contracts.kafka_topics import MIN_IN_SYNC
+from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
+from contracts.topic_overrides import RETENTION
 from kafkaio.admin.topic_admin import Assignments, Broker, TopicAdmin
 
 _RETENTION = ("retention.ms", "delete.retention.ms", "min.compaction.lag.ms")
@@ -39,6 +40,17 @@ def obstacle(audit: TopicAudit, difference: Difference) -> str | None:
                 f" {topic.partition('.')[2]}:{setting}={difference.wanted}, or give {current} there to keep it."
             )
     return None
+
+
+def retention_effects(names: KafkaTopics, changes: Iterable[Difference]) -> list[str]:
+    """What a new retention of messages means for clients, if the changes have one."""
+    return [
+        f"Kafka will keep messages for {duration(int(one.wanted) / 1_000)}. What a topic no longer has cannot be"
+        " replayed, and is lost to APPLICATIONs, integrations and sinks that have not read it. The queues of DEVICEs"
+        " stay in the session store."
+        for one in changes
+        if (one.topic, one.setting) == (names.publishes, RETENTION) and one.wanted.isdecimal()
+    ]
 
 
 def plan_replicas(audit: TopicAudit, brokers: Sequence[Broker]) -> Assignments:

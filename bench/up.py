@@ -8,7 +8,7 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -37,10 +37,14 @@ class Up:
 
 @contextmanager
 def running_up(
-    data: Path, *flags: str, variables: Mapping[str, str] | None = None, source: Path = ROOT
+    data: Path,
+    *flags: str,
+    variables: Mapping[str, str] | None = None,
+    source: Path = ROOT,
+    wrapper: Sequence[str] = (),
 ) -> Iterator[Up]:
     """Run it from a source tree, on free ports, until the block ends; raises `RuntimeError` if it is never ready."""
-    command = [sys.executable, "-m", "admin", "up", "--port", "0", "--data", str(data), *flags]
+    command = [*wrapper, sys.executable, "-m", "admin", "up", "--port", "0", "--data", str(data), *flags]
     environment = {**os.environ, "PYTHONPATH": str(source), **(variables or {})}
     began_at = time.monotonic()
     error_log = data.with_suffix(".err")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from pydantic import field_validator
 
 from configuration.sections.node import CoordinatorSection, NodeSection
@@ -26,6 +28,13 @@ class NodeSettings(SharedSection, NodeSection, CoordinatorSection):
     def _check_topic_properties(cls, text: str) -> str:
         parse_topic_properties(text)
         return text
+
+    @field_validator("disk_folder")
+    @classmethod
+    def _check_disk_folder(cls, folder: Path | None) -> Path | None:
+        if folder is not None and not folder.is_dir():
+            raise ValueError(f"{folder} is not a folder")
+        return folder
 
     @field_validator("share_strategy")
     @classmethod

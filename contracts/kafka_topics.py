@@ -36,8 +36,8 @@ TOMBSTONE_RETENTION_MS = _DAY_MS
 """A reader that falls behind by less than this sees every deletion."""
 MARKER_RETENTION_MS = 600_000
 """`delete.retention.ms` of `MARKER_TOPICS`. Compaction keeps each transaction's marker that long, and loads read it."""
-MARKER_TOPICS = ("msg.shared.state", "sys.edges")
-"""Written by a transaction for each batch. The first is only read whole, and the second has no tombstones."""
+MARKER_TOPICS = ("msg.shared.state", "sys.edges", "sys.positions")
+"""Written by a transaction for each batch. The first is only read whole, and the others have no tombstones."""
 RETAINED_COMPACTION_LAG_MS = _HOUR_MS
 """Compaction keeps a key's newest record, which need not be the valid one; gateways have this long to rewrite it."""
 UNCLEAN_ELECTION = "unclean.leader.election.enable"
@@ -105,6 +105,11 @@ class KafkaTopics(MessageTopics):
     def edges(self) -> str:
         """Each edge's lease and uplink position: compacted, partitioned like `inbox`."""
         return f"{self.prefix}.sys.edges"
+
+    @property
+    def positions(self) -> str:
+        """Copies of consumer groups' offsets, which Kafka would expire: compacted."""
+        return f"{self.prefix}.sys.positions"
 
     def uplink(self, node: str) -> str:
         """Everything that one edge writes."""
@@ -320,6 +325,7 @@ class KafkaTopics(MessageTopics):
             # Rewritten with every uplink batch, and read whole when a partition moves.
             KafkaTopic(self.edges, intake_partitions, _MARKERS | {"segment.bytes": str(1 << 20)}),
             self.of_attachments(persisted_partitions),
+            KafkaTopic(self.positions, 1, _MARKERS | {"segment.bytes": str(1 << 20)}),
         ]
 
     def of_attachments(self, persisted_partitions: int) -> KafkaTopic:

@@ -27,6 +27,8 @@ COMBINED, EDGE, COORDINATOR = "combined", "edge", "coordinator"
 """The roles of a node."""
 POSITION_CHECK = "position"
 """The check that names the offsets at which a router or a sink keeps failing."""
+TRANSACTION_CHECK = "transactions"
+"""The router's check that names a transaction which stays open."""
 _GATEWAY = "gateway/"
 _ROUTER = "router/"
 _SINK = "sink/"
@@ -192,6 +194,26 @@ class GatewayState:
 
 
 @dataclass(frozen=True, slots=True)
+class DiskState:
+    """The log directory of Kafka that will be full first, or else the one with the least space."""
+
+    broker: int
+    used_bytes: int
+    """By this cluster's topics."""
+    free_bytes: int | None = None
+    total_bytes: int | None = None
+    """Both are null if Kafka does not report them."""
+    written_per_s: float = 0.0
+    """Bytes by which the topics of messages grow, before retention deletes any."""
+    full_in_s: float | None = None
+    """Null if retention keeps up with that rate."""
+    observed_s: float = 0.0
+    """For how long the rate has been measured."""
+    largest: Mapping[str, int] = field(default_factory=dict)
+    """The bytes of the largest topics, in descending order."""
+
+
+@dataclass(frozen=True, slots=True)
 class RouterState:
     """One router."""
 
@@ -243,6 +265,8 @@ class RouterState:
     """Of its query or its process, since a marker last came through."""
     record_format: int = 1
     """The newest that it knows (`contracts.record_format`)."""
+    disk: DiskState | None = None
+    """Null if Kafka does not describe its log directories."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,8 +14,15 @@ from contracts.kafka_topics import (
     KafkaTopic,
 )
 from sluicemq.formats.errors import ContractError
+from sluicemq.formats.positions import duration_seconds
 
 OVERRIDES_VARIABLE = "SLUICEMQ_TOPIC_CONFIG"
+RETENTION_VARIABLE = "SLUICEMQ_RETENTION"
+RETENTION, SEGMENT_AGE = "retention.ms", "segment.ms"
+
+_MESSAGE_TOPICS = ("msg.all", "msg.inbox", "msg.persisted", "msg.shared", "msg.app.*", "msg.uplink.*")
+_SHORTEST_RETENTION = 600  # seconds; a restarted router or sink must still find its position
+_SHORTEST_SEGMENT_MS = 10_000
 
 _RULE = re.compile(r"(?:([A-Za-z0-9._*-]+):)?([a-z][a-z0-9.]*)\s*=\s*([^\s=]*)")
 _MARKER_TOPIC = re.compile(rf"([\w-]+\.)?({'|'.join(map(re.escape, MARKER_TOPICS))})")
@@ -60,6 +67,25 @@ class TopicOverrides:
             rules.append((pattern, name, value))
         return cls(tuple(rules))
 
+    @classmethod
+    def keeping(cls, retention: str | None) -> TopicOverrides:
+        """The rules that keep messages for a duration such as `12h`; none for None.
+
+        Raises:
+            ContractError: It is malformed or too short.
+        """
+        if retention is None:
+            return cls()
+        seconds = duration_seconds(retention)
+        if seconds is None or seconds < _SHORTEST_RETENTION:
+            raise ContractError(
+                f"Invalid retention {retention!r}: give a duration of at least 10m, such as 12h or 30d"
+            )
+        return cls(tuple((pattern, RETENTION, str(1_000 * seconds)) for pattern in _MESSAGE_TOPICS))
+
+    def __add__(self, later: TopicOverrides) -> TopicOverrides:
+        return TopicOverrides(self.rules + later.rules)
+
     def __str__(self) -> str:
         """The rules as `parse` reads them."""
         return ";".join(f"{pattern}:{name}={value}" for pattern, name, value in self.rules)
@@ -74,9 +100,24 @@ class TopicOverrides:
         }
 
     def apply(self, topic: KafkaTopic) -> KafkaTopic:
-        """The topic with its settings overridden."""
-        config = topic.config | self.of(topic.name)
+        """The topic with its settings overridden, and segments that suit its retention."""
+        overridden = self.of(topic.name)
+        config = topic.config | overridden
+        # A provider that restricts the size of segments also restricts their age.
+        if config.get(RETENTION, "").isdecimal() and "segment.bytes" not in overridden:
+            config.setdefault(SEGMENT_AGE, str(_segment_ms(topic.name, int(config[RETENTION]))))
         return replace(topic, config={name: value for name, value in config.items() if value})
+
+
+def holds_messages(topic: str) -> bool:
+    """Whether `SLUICEMQ_RETENTION` applies to a topic."""
+    return any(fnmatchcase(topic.partition(".")[2], pattern) for pattern in _MESSAGE_TOPICS)
+
+
+def _segment_ms(topic: str, retention_ms: int) -> int:
+    """Kafka deletes only whole segments. Each keeps files open, and there can be thousands of APPLICATION topics."""
+    segments = 2 if topic.partition(".")[2].startswith("msg.app.") else 4
+    return max(retention_ms // segments, _SHORTEST_SEGMENT_MS)
 
 
 def _require_safe(pattern: str, name: str, value: str) -> None:

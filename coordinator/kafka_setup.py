@@ -36,7 +36,7 @@ def essential_topics(topics: KafkaTopics, node: str) -> list[str]:
     """The topics that a coordinator needs to serve clients."""
     return [
         *(topics.publishes, topics.subscriptions, topics.retained, topics.persisted, topics.delayed),
-        *(topics.session_requests, topics.sessions, topics.removed_applications),
+        *(topics.session_requests, topics.sessions, topics.removed_applications, topics.positions),
         *(topics.shares, topics.share_states, topics.inbox, topics.edges, topics.attachments),
         *(topic.name for topic in topics.of_node(node)),
     ]

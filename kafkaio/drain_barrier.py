@@ -25,6 +25,7 @@ import math
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -39,8 +40,10 @@ from kafkaio.clients import new_consumer
 from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.ended_applications import EndedApplications
 from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
-from sluicemq.formats.headers import Headers
+from sluicemq.formats.headers import PROBE, ROUTES, Headers
 from sluicemq.kafka.timeouts import round_trip
 
 SEQUENCE = 0
@@ -135,6 +138,17 @@ class DrainBarrier:
         except (KafkaException, _MarkerTimeoutError):
             return None
         return offsets
+
+    def past_markers(self, proven: Mapping[int, int]) -> dict[int, int]:
+        """Advance the result of `passed` to the end of each partition that has nothing but markers after it."""
+        topic, reached = self.topics.publishes, dict(proven)
+        reader = RangeReader(self.bootstrap, is_cancelled=self.cancelled)
+        with suppress(KafkaException):
+            for partition, end in self._offsets.ends(topic, proven).items():
+                with closing(reader.records(topic, partition, proven[partition], end)) as records:
+                    if all(map(_is_marker, records)):
+                        reached[partition] = end
+        return reached
 
     def are_queues_routed(self, seconds: float) -> bool:
         """Whether the messages so far reach all targets other than downlinks in time; False after a Kafka error."""
@@ -389,6 +403,12 @@ class DrainBarrier:
             (name.removeprefix(prefix) for name in audience if not self._is_shared(name)),
             (name.removeprefix(share_prefix) for name in audience if self._is_shared(name)),
         )
+
+
+def _is_marker(record: Message) -> bool:
+    headers = dict(record_headers(record))
+    is_probe = record.key() == probe_record.PROBE_KEY.encode()
+    return is_probe and (ROUTES in headers or headers.get(PROBE) == b"%d" % SEQUENCE)
 
 
 def _chunks(applications: set[str], size: int) -> Iterator[Audience]:

@@ -26,7 +26,7 @@ from contracts.record_sizes import (
     packet_limit,
     sized_for,
 )
-from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
+from contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
 from kafkaio.shared_clients import shared_clients
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -62,12 +62,16 @@ class TopicRejectedError(KafkaNotReadyError):
     """Kafka rejected a request about a topic, and will do so until an operator intervenes."""
 
 
-def configured_overrides() -> TopicOverrides:
-    """The overrides in `SLUICEMQ_TOPIC_CONFIG`; raises KafkaConfigError if one is invalid."""
+def configured_overrides(retention: str | None = None) -> TopicOverrides:
+    """Those of `retention` or `SLUICEMQ_RETENTION`, then of `SLUICEMQ_TOPIC_CONFIG`; raises KafkaConfigError."""
     from configuration.startup import configured_text  # Spark's Python workers must not load pydantic.
 
     try:
-        return TopicOverrides.parse(configured_text(OVERRIDES_VARIABLE) or "")
+        kept = TopicOverrides.keeping(retention or configured_text(RETENTION_VARIABLE))
+    except ContractError as error:
+        raise KafkaConfigError(f"{error}.") from None
+    try:
+        return kept + TopicOverrides.parse(configured_text(OVERRIDES_VARIABLE) or "")
     except ContractError as error:
         raise KafkaConfigError(f"{OVERRIDES_VARIABLE}: {error}.") from None
 

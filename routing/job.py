@@ -45,7 +45,7 @@ from routing.sources import register_sources
 from routing.supervision.election import Election
 from routing.supervision.heartbeats import Heartbeats
 from routing.supervision.hooks_file import HooksFile
-from routing.supervision.jvm import JVM_ERRORS, Jvm
+from routing.supervision.jvm import Jvm
 from routing.supervision.observed import observed
 from routing.supervision.overlap import PreparedQuery
 from routing.supervision.planning import QueryPlan
@@ -61,6 +61,7 @@ from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka.errors import KafkaIOError
 from telemetry.background import exiting_on_failure
+from telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
 from telemetry.spark_job import JVM_GONE, REPORT_FATAL_ERRORS, log_spark_errors
@@ -413,7 +414,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         signal.signal(number, lambda *_: supervisor.stop())
     try:
         with (
-            jvm.forwarding_sigterm(supervisor.stop),
+            forwarding_sigterm(spark, supervisor.stop),
             observed(supervisor, jvm, settings.trigger, settings.telemetry.listen, settings.router_id),
         ):
             supervisor.run()

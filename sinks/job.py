@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
@@ -18,7 +19,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import SESSION_SINK
 from kafkaio import Kafka
 from kafkaio.arguments import parsed_kafka
-from sinks.command_line import check_positive, named_topics, sink_parser
+from sinks.command_line import AVAILABLE_NOW, check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.persisted.destination import PersistedDestination
@@ -101,7 +102,8 @@ def persisted_sink(settings: Settings) -> Sink:
 
     def supervised(spark: SparkSession, started: Callable[[], None]) -> Supervisor:
         return Supervisor(
-            start=lambda writer, checkpoint: start_query(spark, settings, writer, checkpoint),
+            start=partial(start_query, spark, settings),
+            start_last=partial(start_query, spark, replace(settings, trigger=AVAILABLE_NOW)),
             started=started,
             kafka=settings.kafka,
             topic=settings.topics.persisted,

@@ -40,6 +40,16 @@ def log_ends(bootstrap: Kafka, topic: str) -> dict[int, int]:
         raise LogUnavailableError(f"Kafka at {bootstrap} is unavailable: {error.args[0].str()}") from None
 
 
+def overtaken(bootstrap: Kafka, topic: str, positions: Mapping[int, int | None]) -> dict[int, int]:
+    """The start of each partition whose position retention has passed; raises `LogUnavailableError`."""
+    stored = {partition: at for partition, at in positions.items() if at is not None}
+    try:
+        starts = Offsets(bootstrap).starts(topic, stored) if stored else {}
+    except KafkaException as error:
+        raise LogUnavailableError(f"Kafka at {bootstrap} is unavailable: {error.args[0].str()}") from None
+    return {partition: start for partition, start in starts.items() if start > stored[partition]}
+
+
 def check_ends(
     positions: Mapping[int, int | None], ends: Mapping[int, int], topic: str, remedy: str = REBUILD_REMEDY
 ) -> None:
@@ -64,10 +74,10 @@ def stream_log(
     positions: Mapping[int, int | None],
     offsets_per_batch: int = OFFSETS_PER_BATCH,
     fetch_bytes: int = 1 << 20,
-    *,
-    fail_on_loss: bool = False,
 ) -> DataFrame:
     """Stream a topic with all Kafka source columns, in offset order within each partition.
+
+    It begins after what retention has deleted. A later gap fails the query, so that the caller can count it.
 
     Args:
         spark: The session.
@@ -76,9 +86,9 @@ def stream_log(
         positions: The start offset of each partition; None for the earliest.
         offsets_per_batch: Maximum batch size.
         fetch_bytes: How much to fetch of a partition at a time; a larger record is still read.
-        fail_on_loss: Whether records that Kafka has deleted end the query, so that the caller can report them.
     """
-    options = _options(bootstrap, topic, positions, fetch_bytes, fail_on_loss)
+    retained = {**positions, **overtaken(bootstrap, topic, positions)}
+    options = _options(bootstrap, topic, retained, fetch_bytes, fail_on_loss=True)
     return (
         spark.readStream.format("kafka")
         .options(**options, maxOffsetsPerTrigger=str(offsets_per_batch))
@@ -111,7 +121,6 @@ def _options(
         "startingOffsets": json.dumps({topic: begins}),
         # Some producers are transactional; skip aborted records.
         "kafka.isolation.level": "read_committed",
-        # Records removed by retention have expired anyway, and a stopped sink would lose the rest too.
         "failOnDataLoss": str(fail_on_loss).lower(),
         "kafka.allow.auto.create.topics": "false",
         "kafka.max.poll.records": str(_POLL_RECORDS),

@@ -54,6 +54,11 @@ class SinkCollector(Collector):
         yield self._counters(
             "query_restarts", "Queries started after the first one.", lambda one: one.restarts
         )
+        yield self._counters(
+            "deleted_unread",
+            "Offsets that retention deleted before they were stored.",
+            lambda one: one.progress.deleted_unread,
+        )
         expired = CounterMetricFamily(
             PREFIX + "expired",
             "Queued messages deleted because they were too old.",

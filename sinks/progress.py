@@ -27,6 +27,8 @@ class Progress:
     """Since the start."""
     past_ttl: int = 0
     """Queued messages deleted for their age, since the start."""
+    deleted_unread: int = 0
+    """Offsets that Kafka's retention deleted before they were stored, since the start."""
     batches: int = 0
     """Batches since the last summary."""
     failure: Failure | None = None
@@ -59,13 +61,14 @@ class Progress:
 
     @property
     def dropped(self) -> dict[str, int]:
-        """The queued messages that no client will get, by reason, since the start."""
+        """The messages that it has dropped or missed, by reason, since the start."""
         total = self.total
         return {
             "queue_limit": total.dropped,
             "session_ended": total.discarded,
             "ttl": self.past_ttl,
             "message_expiry": total.expired,
+            "retention": self.deleted_unread,
         }
 
     @property

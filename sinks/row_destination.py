@@ -22,7 +22,7 @@ from kafkaio import Kafka
 from kafkaio.arguments import parsed_kafka
 from sinks.appending import AppendTask, RowFormat, append_partitions
 from sinks.batches import BatchWriter, Work, run_in_driver, run_on_workers
-from sinks.command_line import add_topic_filter, check_positive, named_topics, sink_parser
+from sinks.command_line import AVAILABLE_NOW, add_topic_filter, check_positive, named_topics, sink_parser
 from sinks.destination import Destination, Writer
 from sinks.log import OFFSETS_PER_BATCH, stream_log
 from sinks.progress import Progress
@@ -62,7 +62,8 @@ class RowSink:
     def supervised(self, spark: SparkSession, started: Callable[[], None]) -> Supervisor:
         """Create the sink's supervisor."""
         return Supervisor(
-            start=lambda writer, checkpoint: self._start(spark, writer, checkpoint),
+            start=functools.partial(self._start, spark, self.trigger),
+            start_last=functools.partial(self._start, spark, AVAILABLE_NOW),
             started=started,
             kafka=self.kafka,
             topic=self.topic,
@@ -70,11 +71,11 @@ class RowSink:
             scratch=spark.conf.get("spark.local.dir", None),
         )
 
-    def _start(self, spark: SparkSession, writer: Writer, checkpoint: str) -> StreamingQuery:
+    def _start(self, spark: SparkSession, trigger: str, writer: Writer, checkpoint: str) -> StreamingQuery:
         limit = _OFFSETS_IN_DRIVER if self.is_small else OFFSETS_PER_BATCH
         records = self.columns(stream_log(spark, self.kafka, self.topic, writer.known, limit))
         stream = records.writeStream.foreachBatch(writer)
-        return start_triggered(stream, self.trigger, self.interval_ms, checkpoint)
+        return start_triggered(stream, trigger, self.interval_ms, checkpoint)
 
 
 class RowDestination(Destination):

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
-from py4j.protocol import Py4JError, Py4JJavaError  # type: ignore[import-untyped]
+from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 from pyspark.sql.streaming.readwriter import DataStreamWriter
@@ -31,6 +31,7 @@ from sluicemq.kafka.errors import KafkaIOError
 from stores import StoreUrlError
 from telemetry.background import exiting_on_failure
 from telemetry.health import CachedCheck, Failure
+from telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings
 from telemetry.spark_job import (
@@ -67,7 +68,6 @@ _SESSION: SparkSettings = {
 RETRY_SECONDS = 60.0
 """Delay before restarting a failed sink that shares its process with others."""
 
-_JVM_GONE = (Py4JError, ConnectionError, EOFError)
 _BAD_URL = "its store's URL is invalid, or the driver is not installed; see the sink's log"
 
 
@@ -180,7 +180,7 @@ def explain_failure(error: Exception) -> str | None:
         return str(error)
     if isinstance(error, Py4JJavaError):
         return last_cause(str(error))
-    if isinstance(error, _JVM_GONE):
+    if isinstance(error, JVM_ERRORS):
         return JVM_GONE
     if isinstance(error, OSError) and error.filename:
         return f"cannot use {error.filename}: {error.strerror}"
@@ -202,16 +202,19 @@ def job_session(name: str, *settings: SparkSettings) -> Iterator[SparkSession]:
             raise SinkError(NO_CONNECTOR)
         yield spark
     finally:
-        with contextlib.suppress(*_JVM_GONE):
+        with contextlib.suppress(*JVM_ERRORS):
             spark.stop()
 
 
 def _run_in_spark(name: str, running: Sequence[_Running], telemetry: TelemetrySettings) -> bool:
     with job_session(name, *(one.sink.settings for one in running)) as spark:
         watched = [one.supervise(spark) for one in running]
-        for number in (signal.SIGTERM, signal.SIGINT):
-            signal.signal(number, lambda *_: _stop(running))
-        with observed(name, watched, telemetry.listen, {"spark": CachedCheck(lambda: check_spark(spark))}):
+        signal.signal(signal.SIGINT, lambda *_: _stop(running))  # it has also ended the JVM
+        signal.signal(signal.SIGTERM, lambda *_: _finish(running))
+        with (
+            forwarding_sigterm(spark, lambda: _finish(running)),
+            observed(name, watched, telemetry.listen, {"spark": CachedCheck(lambda: check_spark(spark))}),
+        ):
             return _run_all(spark, running)
 
 
@@ -322,6 +325,14 @@ def _run_all(spark: SparkSession, running: Sequence[_Running]) -> bool:
 def _stop(running: Sequence[_Running]) -> None:
     for one in running:
         one.supervisor.stop()
+
+
+def _finish(running: Sequence[_Running]) -> None:
+    for one in running:
+        if one.sink.source and one.sink.source.is_continuous:
+            one.supervisor.finish()
+        else:
+            one.supervisor.stop()
 
 
 def _print_line(stream: TextIO, line: str) -> None:

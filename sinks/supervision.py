@@ -6,6 +6,8 @@ again without progress  → report a failure, wait and restart
 Kafka unavailable       → wait
 not the cluster's store → fail
 store ahead of Kafka    → fail: an operator must decide which one is correct
+overtaken by retention  → count the gap, and restart after it
+asked to finish         → store what Kafka has by now, and end
 stalled batch           → restart
 any other failure       → restart, up to `MAX_FAILURES` times
 """
@@ -25,6 +27,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
 from kafkaio import Kafka, KafkaException
+from kafkaio.gaps import report_gap
 from kafkaio.offsets import Offsets
 from sinks.batches import last_cause
 from sinks.destination import Destination, Writer
@@ -35,7 +38,7 @@ from sinks.errors import (
     SinkFailedError,
     SinkStoppedError,
 )
-from sinks.log import check_ends, log_ends
+from sinks.log import check_ends, log_ends, overtaken
 from sinks.log_time import confirmed_time
 from sinks.progress import Progress
 from sinks.retries import retry_until_available
@@ -54,6 +57,8 @@ CHECK_SECONDS = 10.0
 """How often to check the stored positions, so that an emptied store is rebuilt even without traffic."""
 STALL_SECONDS = 300.0
 """How long workers may spend on a batch without moving any position. Doubled after each stall, in case it is slow."""
+FINISH_SECONDS = 45.0
+"""How long the last batches may take. The deployment files allow 60 s for a stop."""
 TIDY_SECONDS = 3_600.0
 """How often to delete expired data."""
 
@@ -90,6 +95,10 @@ class Supervisor:
     """The last result of `verify`."""
     tidies_at_start: bool = False
     """Whether to tidy before each query, for a run that may end before `tidy_seconds` have passed."""
+    start_last: Callable[[Writer, str], StreamingQuery] | None = None
+    """As `start`, for a query that ends when it has caught up."""
+    _is_finishing: bool = False
+    _counted_until: dict[int, int] = field(default_factory=dict)
     _positions: Mapping[int, int | None] = field(default_factory=dict)
     _moved_at: float = 0.0
     _tidied_at: float = field(default_factory=time.monotonic)
@@ -103,6 +112,16 @@ class Supervisor:
     def stop(self) -> None:
         """End the running query soon; may be called from a signal handler."""
         self._stopping.set()
+
+    def finish(self) -> None:
+        """Store what Kafka has by now, and end. A failing sink ends at once. May be called from a signal handler."""
+        if self.start_last is None or self.progress.failure:
+            self.stop()
+        elif not (self._is_finishing or self._stopping.is_set()):
+            self._is_finishing = True
+            deadline = threading.Timer(FINISH_SECONDS, self.stop)
+            deadline.daemon = True
+            deadline.start()
 
     def stops_within(self, seconds: float) -> bool:
         """Wait up to `seconds` for `stop`; returns whether it was called."""
@@ -128,6 +147,10 @@ class Supervisor:
                 self._run_queries(destination)
             finally:
                 self.destination = None
+                if self._is_finishing and self._stopping.is_set():
+                    _log.warning(
+                        "Stopping before the end of %s; start the sink within its retention", self.topic
+                    )
 
     def _run_queries(self, destination: Destination) -> None:
         outage = Backoff(BACK_OFF_SECONDS)
@@ -135,7 +158,10 @@ class Supervisor:
         while not self._stopping.is_set():
             began_at = time.monotonic()
             try:
-                self._run_query(destination)
+                if not self._is_finishing:
+                    self._run_query(destination, self.start)
+                if self._is_finishing and self.start_last and not self._stopping.is_set():
+                    self._run_query(destination, self.start_last)
                 return
             except SinkStoppedError:
                 return
@@ -157,7 +183,7 @@ class Supervisor:
                 self.progress.log_summary(now=True)
             self.restarts += 1
 
-    def _run_query(self, destination: Destination) -> None:
+    def _run_query(self, destination: Destination, start: Callable[[Writer, str], StreamingQuery]) -> None:
         """Run one query until it ends or is stopped."""
         partitions = log_ends(self.kafka, self.topic)
         positions = retry_until_available(
@@ -165,6 +191,7 @@ class Supervisor:
         )
         # Read the ends again: another sink may have written while this one waited for the store.
         check_ends(positions, log_ends(self.kafka, self.topic), self.topic, destination.remedy)
+        self._count_deleted(positions)
         self.progress.starts = {
             number: offset or 0
             for number, offset in positions.items()
@@ -179,9 +206,9 @@ class Supervisor:
         with tempfile.TemporaryDirectory(
             prefix="checkpoint-", dir=self.scratch, ignore_cleanup_errors=True
         ) as checkpoint:
-            query = self.query = self.start(writer, checkpoint)
+            query = self.query = start(writer, checkpoint)
             try:
-                self._watch(query, writer, destination)
+                self._watch(query, writer, destination, is_last=start is self.start_last)
             except PySparkException:
                 if writer.failure is not None:
                     raise writer.failure from None
@@ -192,11 +219,22 @@ class Supervisor:
                 ):  # If the JVM has exited, the query has already stopped.
                     query.stop()
 
-    def _watch(self, query: StreamingQuery, writer: Writer, destination: Destination) -> None:
+    def _count_deleted(self, positions: Mapping[int, int | None]) -> None:
+        """A gap fails a running query, so each one is found here."""
+        for partition, start in overtaken(self.kafka, self.topic, positions).items():
+            position = max(positions[partition] or 0, self._counted_until.get(partition, 0))
+            if deleted := report_gap(self.topic, partition, position, start):
+                self.progress.deleted_unread += deleted
+                self._counted_until[partition] = start
+                self._failures = 0
+
+    def _watch(
+        self, query: StreamingQuery, writer: Writer, destination: Destination, *, is_last: bool
+    ) -> None:
         offsets = Offsets(self.kafka, committed=False, is_cancelled=self._stopping.is_set)
         check_at = time.monotonic() + self.check_seconds
         while not query.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
-            if self._stopping.is_set():
+            if self._stopping.is_set() or (self._is_finishing and not is_last):
                 return
             if writer.failure is not None:
                 raise writer.failure

@@ -15,6 +15,7 @@ DROPPED = (
     "unauthorized_publishes",
     "delayed_refused",
     "retained_refused",
+    "disk_refused",
     "publishes_over_rate",
     "dropped_slow",
     "dropped_over_rate",
@@ -29,6 +30,7 @@ DROPPED = (
     "shared_dropped_unreachable",
     "shared_dropped_sent",
     "intake_rejected_records",
+    "deleted_unread",
 )
 """The counters of messages that were dropped or rejected. No two count the same message."""
 
@@ -115,6 +117,8 @@ class Counters:
     """Retained messages appended again because an older one was written after them."""
     retained_refused: int = 0
     """Publishes rejected by the quota of retained messages."""
+    disk_refused: int = 0
+    """Publishes rejected because the disk was below its reserve."""
     retained_not_stored: int = 0
     """Messages above that quota that could not be rejected, and were published without RETAIN."""
     subscriptions_over_quota: int = 0
@@ -136,7 +140,7 @@ class Counters:
     dropped_session_ended: int = 0
     """Unacknowledged messages of APPLICATION sessions that have ended. The sink counts those of DEVICEs."""
     dropped_retention: int = 0
-    """Records of an APPLICATION's Kafka topic that retention had deleted when the client returned."""
+    """Records of an APPLICATION's Kafka topic that retention deleted before the client got them."""
     disconnected_slow: int = 0
     """Clients disconnected because their queue of QoS 1 and 2 messages overflowed."""
     uplink_records: int = 0
@@ -145,6 +149,8 @@ class Counters:
     """Records read from `tbmq.msg.inbox`."""
     intake_rejected_records: int = 0
     """Invalid uplink and inbox records, skipped."""
+    deleted_unread: int = 0
+    """Offsets of the inbox, of uplinks and of share groups' topics that retention deleted before they were read."""
     fenced_connections: int = 0
     """Connections that lost their session because their edge did not release it in time."""
     expired_leases: int = 0
@@ -156,6 +162,10 @@ class Counters:
         """Count messages of a client or a share group in one of `DROPPED`."""
         setattr(self, counter, getattr(self, counter) + count)
         self.ranking.add(name, counter, count)
+
+    def count_deleted(self, records: int) -> None:
+        """Add to `deleted_unread`."""
+        self.deleted_unread += records
 
     def drop_shared(self, reason: Literal["no_member", "unreachable", "sent"], groups: Iterable[str]) -> None:
         """Count one dropped message for each share group given, by reason and in total."""

@@ -25,7 +25,7 @@ SEQUENCES = (
         "tests/cluster/",
         "tests/storm/",
     ),
-    ("tests/library/test_platforms.py",),
+    ("tests/library/test_platforms.py", "tests/ageing/"),
     # A worker's Spark sessions share one JVM, which warms up once.
     ("tests/test_smoke.py", "tests/library/", "tests/sinks/", "tests/routing/"),
     ("tests/stores/",),

@@ -13,6 +13,7 @@ from kafkaio import KafkaConnection
 from kafkaio import Message as Record
 from kafkaio.admin.inspection import Inspector
 from kafkaio.batches import offset_of
+from kafkaio.groups.positions import Positions
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
@@ -39,9 +40,13 @@ class Logs:
         return self.offsets.ends(topic) if topic in self.existing else {}
 
     def committed(self, group: str, topic: str) -> dict[int, tuple[int, str]]:
-        """A consumer group's offsets and their metadata, by partition."""
+        """A consumer group's offsets and their metadata, by partition, also if Kafka has expired them."""
         offsets = (found for one in self.inspector.groups([group]) for found in one.offsets.items())
-        return {partition: offset for (name, partition), offset in offsets if name == topic}
+        found = {partition: offset for (name, partition), offset in offsets if name == topic}
+        if found or not {topic, self.topics.positions} <= self.existing:
+            return found
+        copies = Positions(self.kafka, self.topics.positions, group, topic).read(self.offsets, self.ranges)
+        return {partition: (one.offset, one.metadata or "") for partition, one in copies.items()}
 
     def retention(self, topic: str) -> dict[str, str]:
         """A topic's own `retention.*` settings."""

@@ -14,7 +14,7 @@ from admin.kafka_errors import admin_errors
 from configuration.sources import file_table
 from configuration.startup import configured_text
 from contracts.kafka_topics import KafkaTopics
-from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
+from contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.preflight import check_access
 from kafkaio.topics import configured_overrides
@@ -67,6 +67,16 @@ ClientPartitions = Annotated[
         min=1,
         help="Partitions of a new cluster's session topics and tbmq.msg.persisted; about 4 for each coordinator.",
         show_default="4",
+    ),
+]
+Retention = Annotated[
+    str | None,
+    typer.Option(
+        envvar=RETENTION_VARIABLE,
+        metavar="DURATION",
+        help="How long Kafka keeps messages, such as 12h or 30d. Queues of APPLICATIONs and integrations, and replays,"
+        " reach back no further (docs/disk.md).",
+        show_default="7d",
     ),
 ]
 TopicConfig = Annotated[
@@ -124,11 +134,11 @@ def topic_names(prefix: str) -> KafkaTopics:
         raise UsageError(f"{error}.") from error
 
 
-def topic_overrides(rules: Sequence[str] | None) -> TopicOverrides:
+def topic_overrides(rules: Sequence[str] | None, retention: str | None = None) -> TopicOverrides:
     """The environment's overrides, followed by those of `--topic-config`; raises UsageError if one is invalid."""
     try:
         given = TopicOverrides.parse(";".join(rules or ()))
     except ContractError as error:
         raise UsageError(f"{error}.") from error
     with admin_errors():
-        return TopicOverrides(configured_overrides().rules + given.rules)
+        return configured_overrides(retention) + given

@@ -14,7 +14,8 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from admin.cli.cells import plain, point_in_time
-from admin.cluster.drops import Drops, MostDropped
+from admin.cluster.disk import outlook, space
+from admin.cluster.drops import Drops, MostDropped, amount
 from admin.cluster.integrations import IntegrationSummary
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
@@ -113,6 +114,8 @@ class Page:
         p50, p99 = (_ms(value) for value in (router.latency_p50_ms, router.latency_p99_ms))
         backlog = "?" if router.backlog is None else number(router.backlog)
         table.add_row("latency", f"p50 {p50}, p99 {p99}", f"{backlog} messages behind")
+        if disk := overview.disk:
+            table.add_row("Kafka's disk", space(disk), outlook(disk))
         for sink in overview.sinks:
             table.add_row(
                 "sink", Text.assemble(plain(sink.name), " ", _state(sink)), counted(sink.restarts, "restart")
@@ -184,14 +187,14 @@ def _nodes(nodes: Sequence[Node], width: int) -> Table:
 
 
 def _drops(drops: Drops) -> Text:
-    line = f"{drops.count:,}  {drops.description} ({listed(list(drops.by_name))})"
+    line = f"{amount(drops.reason, drops.count)}  {drops.description} ({listed(list(drops.by_name))})"
     return Text.assemble(("dropped ", "bold"), plain(line))
 
 
 def _most_dropped(one: MostDropped) -> Text:
     return Text.assemble(
         (f"{one.kind} ", "bold"),
-        plain(f"{one.name!r}: {one.count:,} dropped, last at "),
+        plain(f"{one.name!r}: {amount(one.reason, one.count)} dropped, last at "),
         point_in_time(one.last_at_ms),
         "\n  ",
         plain(one.description),

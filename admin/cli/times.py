@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import re
 import time
 from datetime import UTC, datetime
 
 from admin.errors import UsageError
-
-_UNITS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
+from sluicemq.formats.positions import duration_seconds
 
 
 def parse_time(given: str | None, option: str) -> int | None:
     """Parse an absolute or relative time into epoch milliseconds."""
     if given is None:
         return None
-    if ago := re.fullmatch(r"(\d{1,9})([smhd])", given):
-        return int((time.time() - int(ago[1]) * _UNITS[ago[2]]) * 1_000)
+    if (ago := duration_seconds(given)) is not None:
+        return int((time.time() - ago) * 1_000)
     try:
         point = datetime.fromisoformat(given)
     except ValueError:

@@ -13,6 +13,7 @@ from admin.cli.kafka_options import (
     Devices,
     KafkaConfig,
     KafkaServers,
+    Retention,
     TopicConfig,
     TopicPrefix,
     checked_connection,
@@ -28,7 +29,7 @@ from admin.kafka_requirements import access_warnings, cluster_problems
 from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
 from admin.topic_ordering import establish_rules, require_rules
-from admin.topic_repair import obstacle, plan_replicas, repair_topics
+from admin.topic_repair import obstacle, plan_replicas, repair_topics, retention_effects
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
 from contracts.record_sizes import sized_for
@@ -124,13 +125,14 @@ def create(
     max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
     role: Role = "combined",
     devices: Devices = None,
+    retention: Retention = None,
 ) -> None:
     """Create the topics that are missing, and leave the others unchanged.
 
     Exit status 1 if one of them exists with other partitions or settings. Differences in replication or segment size,
     and in other topics under the prefix, are only warnings.
     """
-    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
+    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config, retention)
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
     counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
@@ -169,12 +171,13 @@ def check(
     max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
     role: Role = "combined",
     devices: Devices = None,
+    retention: Retention = None,
 ) -> None:
     """Check that the cluster meets SluiceMQ's requirements, and the topics under the prefix. It creates none.
 
     Exit status 1 if a requirement is unmet, or a topic is missing or has other partitions, replication or settings.
     """
-    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
+    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config, retention)
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
     counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
@@ -203,12 +206,13 @@ def repair(
     topic_config: TopicConfig = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the changes without making them.")] = False,
     max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
+    retention: Retention = None,
 ) -> None:
     """Correct the settings of all topics under the prefix and add missing replicas, while the cluster runs.
 
     Exit status 1 if a difference needs a decision: a missing topic, a partition count, or a shorter retention.
     """
-    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
+    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config, retention)
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         audit = _audit(administration, names, replication_factor, max_packet_size)
         obstacles = {
@@ -218,6 +222,7 @@ def repair(
         replicas = plan_replicas(audit, administration.admin.brokers())
         if changes:
             _print(changes)
+            notify(*retention_effects(names, changes))
         if dry_run or not changes:
             notify("Dry run: nothing was changed." if changes else "No changes to make.")
         else:

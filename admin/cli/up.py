@@ -6,6 +6,8 @@ import json
 import shlex
 import signal
 import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import asdict
 from pathlib import Path
 from types import FrameType
@@ -20,6 +22,7 @@ from admin.cli.kafka_options import (
     Devices,
     ExistingKafka,
     KafkaConfig,
+    Retention,
     TopicConfig,
     TopicPrefix,
     existing_cluster,
@@ -27,6 +30,7 @@ from admin.cli.kafka_options import (
     topic_overrides,
 )
 from admin.cli.ordering_option import OrderingRule, ordering_rules
+from admin.errors import PartError
 from admin.stack.administration import Administration, can_administrate
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.health_watch import watching_health
@@ -36,11 +40,13 @@ from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.patterns import TopicPattern
+from telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084
 """The same default as for a standalone gateway."""
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+_SINK_START_SECONDS = 45.0
 
 
 class StopRequested(BaseException):
@@ -204,6 +210,15 @@ def up(
     ] = None,
     devices: Devices = None,
     client_partitions: ClientPartitions = None,
+    retention: Retention = None,
+    disk_reserve_mib: Annotated[
+        int,
+        typer.Option(
+            min=0,
+            envvar=RESERVE_VARIABLE,
+            help="Reject publishes while less is free on the data folder's disk, and less than a tenth of it.",
+        ),
+    ] = RESERVE_MIB,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -246,7 +261,8 @@ def up(
         spark_workers=spark_workers,
         kafka=existing_cluster(kafka, kafka_config),
         topic_prefix=topic_names(topic_prefix).prefix,
-        topic_overrides=topic_overrides(topic_config),
+        topic_overrides=topic_overrides(topic_config, retention),
+        disk_reserve=disk_reserve_mib,
         default_partitions=1,
         ordering_rules=ordering_rules(ordering_rule),
         edges=edges,
@@ -264,7 +280,7 @@ def up(
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)
     try:
-        with embedded_stack(options, notify) as stack:
+        with embedded_stack(options, notify) as stack, _awaiting_sinks(stack):
             print(ready_line(stack), flush=True)  # noqa: T201  (the line that scripts wait for)
             if not stack.mqtt:
                 notify("No node accepts MQTT clients, so `sluicemq backup` now makes an exact copy.")
@@ -274,6 +290,17 @@ def up(
                 threading.Event().wait()
     except StopRequested:
         notify("Stopped.")
+
+
+@contextmanager
+def _awaiting_sinks(stack: Stack) -> Iterator[None]:
+    """Sinks that are stopped during their start would store nothing of this run."""
+    try:
+        yield
+    finally:
+        if not stack.restarts("sink"):
+            with suppress(PartError):
+                stack.wait_ready("sink", _SINK_START_SECONDS)
 
 
 def announce_console(administration: Administration, *, is_own: bool) -> None:

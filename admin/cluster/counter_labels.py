@@ -34,6 +34,8 @@ LABELS = {
     "dropped_disconnected": "Deliveries dropped: client disconnected",
     "dropped_session_ended": "Deliveries dropped: application's session ended",
     "dropped_retention": "Deliveries dropped: beyond an application's retention",
+    "deleted_unread": "Records deleted by retention before a coordinator read them",
+    "disk_refused": "Publishes rejected: disk nearly full",
     "retained_refused": "Publishes rejected: retained quota",
     "retained_copies": "Retained messages sent",
     "retained_put_right": "Retained messages rewritten in order",

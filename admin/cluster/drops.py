@@ -19,6 +19,7 @@ _LABELS = {
         "session_ended": "Queued messages dropped: session ended",
         "ttl": "Queued messages dropped: too old",
         "message_expiry": "Queued messages dropped: expired",
+        "retention": "Records deleted by retention before a sink stored them",
     },
     "router": {
         "missing_topic": "Routed messages dropped: Kafka topic missing",
@@ -29,6 +30,12 @@ _LABELS = {
     "integration": {"dropped": "Integration messages dropped"},
 }
 """By kind of component and reason."""
+_OF_OFFSETS = ("retention", "dropped_retention", "deleted_unread")
+
+
+def amount(reason: str, count: int) -> str:
+    """A count for display. What retention has deleted is known only by its offsets, which markers take too."""
+    return f"up to {count:,}" if reason in _OF_OFFSETS else f"{count:,}"
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from admin.cluster.problems import Cause, Problem, problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, Seen, StateView
 from contracts.session_census import Census
-from contracts.state_record import FailingCheck, Rates, RouterState, SinkState
+from contracts.state_record import DiskState, FailingCheck, Rates, RouterState, SinkState
 
 UNKNOWN = "unknown"
 """The router's state before any has reported."""
@@ -103,6 +103,8 @@ class Overview:
     most_dropped: list[MostDropped] = field(default_factory=list)
     warning_groups: list[WarningGroup] = field(default_factory=list)
     """`warnings` and then `security_warnings`, grouped by cause."""
+    disk: DiskState | None = None
+    """Kafka's, as a router last saw it."""
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -142,6 +144,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         ),
         router=router,
         warnings=[problem.text for problem in found],
+        disk=reporting[0].disk if (reporting := view.router()) else None,
         routers=routers_of(view),
         sinks=sinks_of(view),
         integrations=integrations_of(view),

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from admin.cluster.differences import differences
+from admin.cluster.disk import disk_problem
 from admin.cluster.formats import format_problem
 from admin.cluster.integrations import current_worker, running_workers
 from admin.cluster.quotas import describe, nearly_full
@@ -22,6 +23,7 @@ from contracts.state_record import (
     EDGE,
     POSITION_CHECK,
     SESSION_SINK,
+    TRANSACTION_CHECK,
     FailingCheck,
     GatewayState,
 )
@@ -46,6 +48,7 @@ class Cause(Enum):
     KAFKA = "Kafka is unavailable"
     NO_SERVICE = "Messages are not delivered"
     DOWN = "Components are down"
+    DISK = "A disk is filling up"
     SLOW_KAFKA = "Kafka is slow"
     FAILING = "Checks fail"
     OVERLOAD = "Components are overloaded"
@@ -56,7 +59,7 @@ class Cause(Enum):
     SECURITY = "Settings are insecure"
 
 
-_CAUSE_OF_CHECK = {"kafka": Cause.KAFKA, "routing": Cause.NO_SERVICE}
+_CAUSE_OF_CHECK = {"kafka": Cause.KAFKA, "routing": Cause.NO_SERVICE, "disk": Cause.DISK}
 
 
 @dataclass(frozen=True)
@@ -74,6 +77,7 @@ def problems(view: StateView) -> list[Problem]:
     """All current problems, worst first; empty if the cluster is healthy."""
     sources = (
         _of_kafka,
+        _of_disk,
         _of_gateways,
         _of_routers,
         _of_probes,
@@ -83,7 +87,10 @@ def problems(view: StateView) -> list[Problem]:
         _of_settings,
         _of_quotas,
     )
-    found = (problem for source in sources for problem in source(view))
+    found = [problem for source in sources for problem in source(view)]
+    if held := [problem for problem in found if problem.kind == TRANSACTION_CHECK]:
+        # Every router reports it, and none is to blame.
+        found = [held[0], *(one for one in found if one.kind not in (TRANSACTION_CHECK, "routing", "probes"))]
     return sorted(found, key=lambda problem: list(Cause).index(problem.cause))
 
 
@@ -126,6 +133,11 @@ def _of_kafka(view: StateView) -> Iterator[Problem]:
         f"is slow: a round trip takes {up_to}{seconds:.1f} s from {nodes}. Check {suspect}",
         Cause.SLOW_KAFKA,
     )
+
+
+def _of_disk(view: StateView) -> Iterator[Problem]:
+    if (router := view.router()) and (disk := router[0].disk) and (problem := disk_problem(disk)):
+        yield _problem("Kafka's disk", "disk", problem, Cause.DISK)
 
 
 def _of_gateways(view: StateView) -> Iterator[Problem]:
@@ -300,6 +312,9 @@ def _name(state: GatewayState) -> str:
 
 def _failing(who: str, checks: Iterable[FailingCheck]) -> Iterator[Problem]:
     for check in checks:
+        if check.name == TRANSACTION_CHECK:
+            yield _problem("Kafka", check.name, f"holds messages back: {check.reason}", Cause.NO_SERVICE)
+            continue
         cause = _CAUSE_OF_CHECK.get(check.name, Cause.FAILING)
         yield _problem(who, check.name, f"fails its {check.name} check: {check.reason}", cause)
 

@@ -108,7 +108,7 @@ class TopicList:
             names.delayed: "delayed", names.sessions: "sessions", names.session_requests: "session_requests",
             names.removed_applications: "removed_applications", names.historical: "historical",
             names.states: "states", names.command_answers: "command_answers", names.inbox: "inbox",
-            names.edges: "edges", names.attachments: "attachments",
+            names.edges: "edges", names.attachments: "attachments", names.positions: "positions",
         }  # fmt: skip
         if name in roles:
             return roles[name]

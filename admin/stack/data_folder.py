@@ -2,6 +2,7 @@
 
 DIR/lock           held while a stack runs on DIR; contains the supervisor's process id
 DIR/cluster.json   the Kafka cluster and topic prefix that the stored offsets refer to
+DIR/ballast        space that a start on a full disk frees
 DIR/logs/          one file per component
 DIR/kafka/         the broker's data and settings
 DIR/router/        the router's caches and scratch space; router2/ and so on for further routers
@@ -19,7 +20,7 @@ import fcntl
 import os
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -46,6 +47,11 @@ class DataFolder:
     def binding(self) -> Path:
         """The file that names the Kafka cluster and topic prefix."""
         return self.path / "cluster.json"
+
+    @property
+    def ballast(self) -> Path:
+        """A file without content of value."""
+        return self.path / "ballast"
 
     @property
     def checkpoint(self) -> Path:
@@ -116,8 +122,9 @@ def locked_data_folder(path: Path) -> Iterator[DataFolder]:
         ) from error
     try:
         _acquire(lock, path)
-        os.ftruncate(lock, 0)
-        os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)
+        with suppress(OSError):  # on a full disk
+            os.ftruncate(lock, 0)
+            os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)
         yield DataFolder(path, lock)
     finally:
         # A reaper that is still running holds the lock through its own copy of the descriptor.

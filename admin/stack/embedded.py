@@ -19,6 +19,7 @@ from admin.kafka_errors import admin_errors
 from admin.stack import administration, gateway, integrations, kafka, router, sink, spark_cluster, valkey
 from admin.stack.administration import Administration, administration_at
 from admin.stack.data_folder import DataFolder, locked_data_folder
+from admin.stack.disk_space import make_room
 from admin.stack.gateway import MqttAddress, coordinator_part, gateway_addresses, gateway_part, node_ids
 from admin.stack.heaps import PACKET_VARIABLE, packet_limit, router_heap
 from admin.stack.integrations import StackIntegrations, forget_removed, preferring_worker
@@ -45,6 +46,7 @@ from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_VARIABLE
 
 _READY_MILESTONES = {
     "kafka": kafka.STARTED,
@@ -133,6 +135,8 @@ class StackOptions:
     """Replaces the cluster's limits for lists of recipients, so that a test meets lists with few clients."""
     client_partitions: int | None = field(default=None, kw_only=True)
     """Of a new cluster's session topics and `tbmq.msg.persisted`. Each costs CPU, so `devices` does not raise it."""
+    disk_reserve: int = field(default=0, kw_only=True)
+    """MiB to keep free on the data folder's disk (`telemetry.disk_reserve`)."""
     integrations: Path | None = None
     """An integrations file. The stack is ready once each integration has made its first attempt."""
     zookeeper: str | None = None
@@ -198,6 +202,14 @@ class Stack:
         if len(self.routers) > 1:
             for name in set(self.routers).difference(self.routers_in_role("active")):
                 self.supervisor.stop_part(name)
+
+    def stop_data_path(self) -> None:
+        """Stop all that writes messages, and the router last. The sinks can then store everything."""
+        self.stop_standbys()
+        names = self.supervisor.names
+        others = [name for name in names[names.index("router") :] if name not in ("sink", *self.routers)]
+        for name in (*reversed(others), *self.routers):
+            self.supervisor.stop_part(name)
 
     def pid(self, part: str) -> int:
         """A component's process id. For `router` it is the JVM, the parent of the job's Python process."""
@@ -283,6 +295,8 @@ def embedded_stack(
         find_java()
         ensure_jars()
         broker, stack_kafka = _kafka(options, data)
+        if options.disk_reserve:
+            make_room(data, options.disk_reserve, stack_kafka.overrides, on_event)
         stack_kafka.claim(data)
         own_store = None
         if options.persistence and options.store is None:
@@ -343,7 +357,7 @@ def embedded_stack(
             try:
                 yield stack
             finally:
-                stack.stop_standbys()
+                stack.stop_data_path()
 
 
 def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None, StackKafka]:
@@ -426,6 +440,9 @@ class _Launcher:
 
     def start(self, part: Part) -> None:
         """Start a part that uses Kafka and serves metrics."""
+        if mib := self.options.disk_reserve:
+            reserve = {FOLDER_VARIABLE: str(self.data.path), RESERVE_VARIABLE: str(mib)}
+            part = replace(part, environment={**part.environment, **reserve})
         self.supervisor.start(self.options.customize(self.metrics.observed(self.kafka.attach(part))))
 
     def start_spark_cluster(self, sinks: Sinks) -> SparkCluster:

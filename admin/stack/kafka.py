@@ -69,6 +69,11 @@ transaction.abort.timed.out.transaction.cleanup.interval.ms=500
 offsets.topic.num.partitions=4
 transaction.state.log.num.partitions=2
 share.coordinator.state.topic.num.partitions=2
+# Kafka's own topics would each keep segments of 100 MiB.
+offsets.topic.segment.bytes=16777216
+transaction.state.log.segment.bytes=16777216
+# A full disk gets its space back sooner than after the default of five minutes.
+log.retention.check.interval.ms=30000
 # The cleaner's default buffer, 128 MiB, would be a third of this heap.
 log.cleaner.dedupe.buffer.size=16777216
 # Requests are small, so this keeps the request queue well below the heap size.

@@ -157,4 +157,4 @@ def sink_part(
     environment |= cluster.environment() if cluster else {}
     if not sinks.archive:
         environment["SPARK_SUBMIT_OPTS"] += f" {shlex.join(_JIT)}"
-    return Part("sink", command, milestones=(STARTED,), environment=environment, stop_timeout=20.0)
+    return Part("sink", command, milestones=(STARTED,), environment=environment, stop_timeout=60.0)

@@ -14,7 +14,7 @@ from admin.stack.jars import login_environment
 from admin.stack.supervisor import Part
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_marker_retention, shared_topics
 from admin.topic_ordering import establish_rules
-from admin.topic_repair import apply_settings
+from admin.topic_repair import apply_settings, retention_effects
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
 from contracts.record_sizes import (
@@ -22,7 +22,7 @@ from contracts.record_sizes import (
     SEGMENT_LIMIT,
     required_record_bytes,
 )
-from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
+from contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION, SEGMENT_AGE, TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.preflight import check_access
 from kafkaio.record_limits import check_packet_limit
@@ -110,9 +110,10 @@ class StackKafka:
             differences = audit.differences(topic for topic in wanted if topic.name in found)
             if self.is_embedded:
                 # Nobody else administers this broker, so its size limits are brought up to date here.
-                apply_settings(
-                    admin, [one for one in differences if _is_automatic(audit, one.topic, one.setting)]
-                )
+                changes = [one for one in differences if _is_automatic(audit, one.topic, one.setting)]
+                apply_settings(admin, changes)
+                for effect in retention_effects(self.topics, changes):
+                    on_event(effect)
                 return count
             check_cleanup_policies(self.connection, self.topics)
             check_packet_limit(self.connection, self.topics, self.max_packet_size)
@@ -129,6 +130,8 @@ class StackKafka:
 def _is_automatic(audit: TopicAudit, topic: str, setting: str) -> bool:
     if setting in audit.overrides.of(topic) or is_marker_retention(topic, setting):
         return True
+    if setting == SEGMENT_AGE:  # it follows the retention, which stays unless one is given
+        return RETENTION in audit.overrides.of(topic) or setting not in audit.found[topic].config
     if setting not in (RECORD_LIMIT, SEGMENT_LIMIT):
         return False
     size = audit.found[topic].config.get(setting)

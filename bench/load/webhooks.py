@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -32,7 +33,7 @@ async def measure(load: WebhookLoad) -> Measured:
     """Measure as `deliveries` does, or deliver a backlog."""
     async with connected(load) as traffic:
         await _fill(traffic, load.backlog // load.publishers)
-        with closing(await asyncio.start_server(partial(_serve, traffic), load.host, load.subscribe_port)):
+        with closing(await serve_batches(traffic.delivered, load.host, load.subscribe_port)):
             if not load.backlog:
                 return await observe(traffic, load)
             while not traffic.latencies:  # noqa: ASYNC110 - the worker's back-off is not part of the rate
@@ -55,13 +56,20 @@ async def _fill(traffic: Traffic, each: int) -> None:
         await asyncio.sleep(0.002)
 
 
-async def _serve(traffic: Traffic, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def serve_batches(delivered: Callable[[bytes], None], host: str, port: int) -> asyncio.Server:
+    """An endpoint that passes on each message's payload."""
+    return await asyncio.start_server(partial(_serve, delivered), host, port)
+
+
+async def _serve(
+    delivered: Callable[[bytes], None], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> None:
     with suppress(asyncio.IncompleteReadError, asyncio.CancelledError), closing(writer):
         while head := await reader.readuntil(b"\r\n\r\n"):
             body = await reader.readexactly(int(head.lower().partition(b"content-length:")[2].split()[0]))
             writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
             for one in msgspec.json.decode(body, type=list[_Document]):
-                traffic.delivered(one.payload_base64 or one.payload.encode())
+                delivered(one.payload_base64 or one.payload.encode())
 
 
 if __name__ == "__main__":

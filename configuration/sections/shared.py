@@ -12,6 +12,7 @@ from configuration.values import (
     OptionalPath,
 )
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from telemetry.disk_reserve import RESERVE_MIB
 
 
 class SharedSection(Section):
@@ -25,6 +26,12 @@ class SharedSection(Section):
     """Prefix of all Kafka topic names and Redis keys."""
     topic_config: Annotated[str, Env(separator=";", clearable=True)] = ""
     """Overrides of Kafka topic settings, separated by `;`."""
+    retention: Annotated[str | None, Env(clearable=True)] = None
+    """How long Kafka keeps messages, such as `12h` or `30d`; 7 days if unset. Use the same everywhere."""
+    disk_folder: OptionalPath = None
+    """A folder on Kafka's disk, if that is on this machine. `sluicemq up` sets it."""
+    disk_reserve_mib: Annotated[int, Field(ge=0)] = RESERVE_MIB
+    """Gateways reject publishes while less is free in `disk_folder`, and less than a tenth of its disk; 0 for never."""
     devices: Annotated[int, Field(ge=0)] = 0
     """How many devices to size for: sets the router's heap, and a new cluster's session and persisted partitions."""
     database: Annotated[SecretStr | None, Env(security=True)] = None

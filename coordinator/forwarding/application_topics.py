@@ -10,6 +10,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
 from coordinator.services import Answer, Peer, Services
 from kafkaio import Kafka, KafkaException
+from kafkaio.gaps import report_gap
 from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
 from sluicemq.kafka.errors import KafkaIOError
@@ -70,7 +71,7 @@ class ApplicationTopics:
         """How many records retention has deleted before these clients have read them."""
         owners = {(self._topics.application(client_id), 0): client_id for client_id in floors}
         starts = Offsets(self._kafka, timeout=_EXISTING).starts_of(owners)
-        return {owners[one]: max(start - floors[owners[one]], 0) for one, start in starts.items()}
+        return {owners[one]: report_gap(*one, floors[owners[one]], start) for one, start in starts.items()}
 
     def _ends(self, clients: Collection[str], new: Collection[str]) -> dict[str, int]:
         self._create(new)

@@ -24,6 +24,7 @@ from coordinator.publishing.service import PublishingService
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio import KafkaException
 from kafkaio.edge_records import read_edges
+from kafkaio.gaps import MARKERS_IN_A_ROW, deleted_unread
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
@@ -55,6 +56,8 @@ class Intake(GroupRole[IntakePartition]):
             is_cut_off=context.is_cut_off,
             transactional_id=lambda number: f"{self._topics.inbox}-{number}",
             state_topics=(self._topics.edges,),
+            positions=self._topics.positions,
+            count_deleted=context.counters.count_deleted,
             fetches=False,
         )
         self.worker = GroupWorker(spec, self)
@@ -94,6 +97,7 @@ class Intake(GroupRole[IntakePartition]):
         if batch.states != self._swept or time.monotonic() >= self._sweep_at:
             uplinks = self._sweep(batch.states)
         records = self._reader.poll(_IDLE if batch.states else 0)
+        self._count_gaps(records)
         active = [source for source in records if isinstance(source, Uplink)]
         now = time.monotonic()
         silent = [one for one in uplinks or () if one not in records and one.paused_until <= now]
@@ -135,6 +139,14 @@ class Intake(GroupRole[IntakePartition]):
         inboxes = [state.inbox for state in states.values()]
         self._reader.assign([*inboxes, *(one for one in uplinks if one.topic in names)])
         return uplinks
+
+    def _count_gaps(self, records: Mapping[Source, Sequence[Entry]]) -> None:
+        for source, entries in records.items():
+            markers = 0 if isinstance(source, Uplink) else MARKERS_IN_A_ROW
+            if entries and entries[0].offset > source.next_offset + markers:
+                deleted = deleted_unread(self._offsets, source.topic, source.partition, source.next_offset)
+                source.next_offset += deleted
+                self._context.counters.count_deleted(deleted)
 
     def _was_removed(self, node: str, partition: int) -> bool:
         """Whether `sluicemq nodes remove` has deleted an edge's record, so that its id now names a new edge."""

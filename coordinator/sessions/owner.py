@@ -93,6 +93,7 @@ class Owner(GroupRole[OwnedPartition]):
             session_timeout_ms=context.session_timeout_ms,
             transactional_id=lambda number: f"{topics.sessions}-{number}",
             state_topics=(topics.sessions, topics.removed_applications),
+            positions=topics.positions,
             with_ends=True,
             retriable=(StoreUnavailableError,),
         )

@@ -65,6 +65,11 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         """
         self._context, topics = context, context.topics
         self._backlogs, self._responsive = backlogs, responsive
+
+        def count_deleted(records: int) -> None:
+            if subscriptions.groups.has_any:  # otherwise the topic gets only the router's markers
+                context.counters.count_deleted(records)
+
         spec = GroupSpec(
             name="Share dispatcher",
             kafka=context.kafka,
@@ -75,6 +80,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             is_cut_off=context.is_cut_off,
             transactional_id=lambda number: f"{topics.shares}-{number}",
             state_topics=(topics.share_states,),
+            count_deleted=count_deleted,
             retriable=(StoreUnavailableError,),
         )
         self.worker = GroupWorker(spec, self)

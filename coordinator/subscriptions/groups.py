@@ -38,6 +38,11 @@ class ShareGroups:
         self.version = 0
         """Rises after a member has joined or changed."""
 
+    @property
+    def has_any(self) -> bool:
+        """Whether any group has a member."""
+        return bool(self._groups)
+
     def put(self, record: SubscriptionRecord) -> None:
         """Apply a record. Unshared subscriptions are ignored, and APPLICATIONs have their own dispatchers."""
         if record.share_group is None:

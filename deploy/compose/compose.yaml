@@ -10,6 +10,7 @@ name: sluicemq
 x-cluster-settings: &cluster-settings
   SLUICEMQ_KAFKA_CONFIG: /run/secrets/kafka.properties
   SLUICEMQ_DEVICES: ${SLUICEMQ_DEVICES:-100000}
+  SLUICEMQ_RETENTION: ${SLUICEMQ_RETENTION:-}
 
 x-part: &part
   environment: *cluster-settings
@@ -27,16 +28,31 @@ x-part: &part
       max-size: 16m
       max-file: "3"
 
+x-after-topics: &after-topics
+  topics:
+    condition: service_completed_successfully
+  valkey:
+    condition: service_healthy
+  postgres:
+    condition: service_healthy
+
+# Compose stops in the reverse order: gateways, routers, sinks. So the sinks store everything.
+x-after-sinks: &after-sinks
+  <<: *after-topics
+  sink: &started
+    condition: service_started
+  archive: &optional
+    condition: service_started
+    required: false
+  messages: *optional
+  statistics: *optional
+
 x-gateway: &gateway
   <<: *part
   image: sluicemq-gateway:0.4.0
-  depends_on: &after-topics
-    topics:
-      condition: service_completed_successfully
-    valkey:
-      condition: service_healthy
-    postgres:
-      condition: service_healthy
+  depends_on:
+    <<: *after-topics
+    router: *started
 
 x-gateway-settings: &gateway-settings
   <<: *cluster-settings
@@ -184,6 +200,7 @@ services:
       # Only for an upgrade (docs/upgrading.md).
       - --checkpoint=/checkpoint/router
     volumes: ["checkpoint:/checkpoint:ro"]
+    depends_on: *after-sinks
     # A router waits up to 60 s for the other to take over.
     stop_grace_period: 75s
 

@@ -155,6 +155,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the route table is outgrowing the heap"
           description: Raise SLUICEMQ_DEVICES and restart the router. sluicemq status suggests a value.
+      - alert: SluiceMQKafkaDiskFillsUp
+        expr: sluicemq_router_kafka_disk_full_seconds < 7 * 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Kafka's disk will be full in {{ $value | humanizeDuration }}"
+          description: Add space, or shorten SLUICEMQ_RETENTION. sluicemq status names the broker and the largest topics.
+      - alert: SluiceMQKafkaDiskIsNearlyFull
+        expr: sluicemq_router_kafka_disk_free_bytes < 0.05 * sluicemq_router_kafka_disk_size_bytes
+        labels:
+          severity: critical
+        annotations:
+          summary: "Kafka's disk has {{ $value | humanize1024 }}B left"
+          description: A broker exits when its disk is full. Add space, or shorten SLUICEMQ_RETENTION.
       - alert: SluiceMQRouterIsOutOfMemory
         expr: sluicemq_router_out_of_memory == 1
         labels:
@@ -274,6 +289,18 @@ groups:
         annotations:
           summary: "The router has dropped {{ $value }} messages ({{ $labels.reason }})"
           description: sluicemq status names missing Kafka topics and failing hooks. The router's log has the rest.
+      - alert: SluiceMQRetentionOvertookAReader
+        # A gap is usually found at a start, so the counter is new as well.
+        expr: >-
+          sluicemq_sink_deleted_unread_total > 0
+          unless sluicemq_sink_deleted_unread_total == sluicemq_sink_deleted_unread_total offset 15m
+          or sluicemq_gateway_records_deleted_unread_total > 0
+          unless sluicemq_gateway_records_deleted_unread_total == sluicemq_gateway_records_deleted_unread_total offset 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Kafka deleted up to {{ $value }} records before {{ $labels.instance }} read them"
+          description: It was stopped or behind for longer than SLUICEMQ_RETENTION. Its log names the topics.
       - alert: SluiceMQIntegrationDropsMessages
         expr: sum by (integration) (increase(sluicemq_integration_messages_total{outcome="dropped"}[15m])) > 0
         labels:

@@ -80,6 +80,9 @@ class ConnectionEvents:
 
     def _connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Authenticate the client if required, then request its session."""
+        if (reserve := self._publishing.reserve) is not None and reserve.is_used_up():
+            connection.turn_away()
+            return
         if self._drain.rate and event.packet.version is not ProtocolVersion.V5:
             connection.turn_away()  # it has no code for another server
             return

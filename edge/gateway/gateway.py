@@ -30,6 +30,7 @@ from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing
 from sluicemq.kafka.timeouts import round_trip
 from telemetry.announcements import announce
+from telemetry.disk_reserve import DiskReserve
 from telemetry.node.indicators import Indicators, admission_indicators, quota_indicators
 from telemetry.stall_watchdog import StallWatchdog, freeze_limit
 
@@ -67,7 +68,8 @@ class Edge:
             stalled_for=lambda: link.stalled_for,
         )
 
-        publishing = PublishPipeline(context, offsets, tracing, events, watchdog)
+        reserve = DiskReserve(config.disk_folder, config.disk_reserve_mib) if config.disk_folder else None
+        publishing = PublishPipeline(context, offsets, tracing, events, watchdog, reserve)
         retained = RetainedDelivery(link, local, counters, publishing.probes.request, offsets.published)
         self.subscribing = NodeSubscriptions(context, local, offsets, registry, events, watchdog, retained)
         self.delivery = DeliveryPipeline(
@@ -126,6 +128,7 @@ class Edge:
         link_indicators |= quota_indicators(counters, subscription=self.subscribing.quota.usage)
         link_indicators |= Indicators(
             counters,
+            components={"disk": reserve.failure} if reserve else {},
             dependencies={"drain": drain.failure},
             status={"drain_rate": lambda: drain.rate},
             collectors=[self.listeners.expiries],

@@ -25,6 +25,18 @@ class Group:
     """Committed offsets with their metadata."""
 
 
+@dataclass(frozen=True)
+class LogDirectory:
+    """One folder of one broker."""
+
+    broker: int
+    path: str
+    free_bytes: int | None
+    total_bytes: int | None
+    """Of its file system; None if the broker does not tell."""
+    sizes: Mapping[Partition, int]
+
+
 class Inspector(TopicAdmin):
     """Retries on another broker when one fails. Every method may raise KafkaIOError."""
 
@@ -36,15 +48,27 @@ class Inspector(TopicAdmin):
     def sizes(self, partitions: Mapping[str, Iterable[int]]) -> dict[str, int]:
         """By topic, the bytes of one replica."""
         wanted = {name: list(numbers) for name, numbers in partitions.items()}
-        brokers = self._call(lambda client: client.describe_log_dirs(wanted), RETRY_SECONDS) if wanted else []
         largest: dict[str, dict[int, int]] = {name: {} for name in wanted}
-        for folder in (folder for broker in brokers for folder in broker["log_dirs"]):
-            for topic in folder["topics"]:
-                sizes = largest.get(topic["name"], {})  # Kafka 3.3 also lists topics that were not asked for
-                for one in topic["partitions"]:
-                    number = one["partition_index"]
-                    sizes[number] = max(one["partition_size"], sizes.get(number, 0))
+        for folder in self.log_directories(wanted) if wanted else ():
+            for (topic, number), size in folder.sizes.items():
+                sizes = largest.get(topic, {})  # Kafka 3.3 also lists topics that were not asked for
+                sizes[number] = max(size, sizes.get(number, 0))
         return {name: sum(sizes.values()) for name, sizes in largest.items()}
+
+    def log_directories(self, partitions: Mapping[str, list[int]] | None = None) -> list[LogDirectory]:
+        """Those of the running brokers, with these partitions or all. Empty without Describe on the cluster."""
+        found = []
+        for broker in self._call(lambda client: client.describe_log_dirs(partitions), RETRY_SECONDS):
+            for folder in broker["log_dirs"]:
+                sizes = {
+                    (topic["name"], one["partition_index"]): one["partition_size"]
+                    for topic in folder["topics"]
+                    for one in topic["partitions"]
+                }
+                is_known = folder.get("total_bytes", -1) > 0
+                space = (folder["usable_bytes"], folder["total_bytes"]) if is_known else (None, None)
+                found.append(LogDirectory(broker["broker"], folder["log_dir"], *space, sizes))
+        return found
 
     def group_names(self) -> list[str]:
         """All consumer groups, sorted."""

@@ -18,6 +18,7 @@ from kafkaio.batches import Batch
 from kafkaio.clients import new_consumer
 from kafkaio.destinations import DestinationLostError
 from kafkaio.groups.members import committed_offsets
+from kafkaio.groups.positions import Positions
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State, Takeover, Write
 from kafkaio.groups.stalls import Stalls
 from kafkaio.groups.writers import Writers
@@ -49,6 +50,10 @@ class _Slot(Generic[State]):
     is_fenced: bool = False
     is_fetching: bool = False
     failed_loads: int = 0
+    positions: Positions | None = None
+    copied_offset: int | None = None
+    loaded_at: TopicPartition | None = None
+    """Its position, until a transaction has stored a copy. An earlier release has stored none."""
     records: list[Message] = field(default_factory=list)
     end: int | None = None
     """What has been polled for the next batch."""
@@ -152,6 +157,12 @@ class Assignment(Generic[State]):
             slot.records, slot.end = [], None
         return batch
 
+    def uncopied(self) -> list[TopicPartition]:
+        """The positions to commit although they have not moved, once all partitions are loaded."""
+        return [
+            one.loaded_at for one in self._slots.values() if one.loaded_at is not None and self.is_settled
+        ]
+
     def update_membership(self) -> None:
         """Note the group's generation for the transactions of the batch in progress, if it may have changed.
 
@@ -234,13 +245,19 @@ class Assignment(Generic[State]):
             return polled_as if any(slot.cancelled.is_set() for slot in loaded.values()) else current
 
         first, sent_as = offsets[0].partition, None
+        moved = [one for one in offsets if one.offset != loaded[one.partition].copied_offset]
         while True:
             producer, partition = self._writers.current or self._writers.fence(first, loaded[first].cancelled)
             changed.add(partition)  # after a failure, its load completes or aborts the transaction
             try:
                 with transaction(producer, self._spec.kafka) as opened:
+                    if positions := loaded[first].positions:
+                        positions.write(opened, moved)
                     write(opened)
                     opened.send_offsets(offsets, sent_as := membership())
+                for one in moved:
+                    loaded[one.partition].copied_offset = one.offset
+                    loaded[one.partition].loaded_at = None
                 return
             except DestinationLostError:
                 self._writers.blocked.add(self._id_of(partition))
@@ -275,7 +292,13 @@ class Assignment(Generic[State]):
             found = offsets.ends_of([(topic, number) for topic in (spec.topic, *spec.state_topics)])
             ends = {topic: end for (topic, _), end in found.items()}
         reader = RangeReader(spec.kafka, is_cancelled=is_cancelled)
-        state = self._role.load(Takeover(number, committed, ends, offsets, reader))
+        if spec.positions:
+            slot.positions = Positions(spec.kafka, spec.positions, spec.group, spec.topic)
+            if committed.offset < 0 < ends[spec.topic]:
+                committed = slot.positions.read(offsets, reader).get(number, committed)
+        state = self._role.load(Takeover(number, committed, ends, offsets, reader, spec.count_deleted))
+        if spec.positions:
+            slot.loaded_at = TopicPartition(spec.topic, number, state.next_offset, committed.metadata or "")
         seconds = time.monotonic() - began_at
         log.info(
             "%s: loaded partition %d in %.1f s, at offset %d", spec.name, number, seconds, state.next_offset

@@ -11,6 +11,7 @@ from typing import Generic, Protocol, TypeVar
 
 from confluent_kafka import Message, TopicPartition
 
+from kafkaio.gaps import deleted_unread
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.transactions import Transaction
@@ -34,6 +35,10 @@ class GroupSpec:
     """By partition; a load fences its partition's. None for a role that writes no transactions."""
     state_topics: tuple[str, ...] = ()
     """The compacted topics whose same-numbered partitions a load reads."""
+    positions: str | None = None
+    """`KafkaTopics.positions`, for a role that has no other position than the group's offsets."""
+    count_deleted: Callable[[int], None] | None = None
+    """For a topic of messages: receives the size of each gap that retention has left."""
     fetches: bool = True
     """If False, partitions are assigned and loaded but stay paused; the role reads them itself."""
     with_ends: bool = False
@@ -67,6 +72,7 @@ class Takeover:
     offsets: Offsets
     """Its end offsets include open transactions."""
     reader: RangeReader
+    count_deleted: Callable[[int], None] | None = None
 
     def latest(self, topic: str) -> list[Message]:
         """The last record of each key in the same-numbered partition of a state topic."""
@@ -80,6 +86,9 @@ class Takeover:
         """
         topic, number = self.committed.topic, self.partition
         end = self.ends[topic]
+        if 0 <= saved < end and self.count_deleted is not None:
+            self.count_deleted(deleted := deleted_unread(self.offsets, topic, number, saved))
+            return saved + deleted
         if 0 <= saved <= end:
             return saved  # a consumer skips what retention has removed since
         start = self.offsets.starts(topic, [number])[number]

@@ -20,10 +20,12 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from kafkaio.batches import offset_of, poll_batch
 from kafkaio.clients import group_settings, new_consumer
+from kafkaio.gaps import MARKERS_IN_A_ROW, deleted_unread
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.rejoining import await_recovery
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State
 from kafkaio.groups.stalls import Stalls
+from kafkaio.offsets import Offsets
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Failure
@@ -161,7 +163,8 @@ class _Member(Generic[State]):
         seconds = self._role.idle_seconds(assignment.states.values()) if is_idle else _TICK
         self._poll(0 if assignment.waiting else seconds)
         batch = assignment.batch()
-        processing = self._processing = self._processor.submit(self._process, batch)
+        uncopied = [] if batch.records else assignment.uncopied()
+        processing = self._processing = self._processor.submit(self._process, batch, uncopied)
         if not self._await(processing, time.monotonic() + _SLOW):
             self._poll_during(processing, batch)
         if (error := processing.exception()) is None:
@@ -174,10 +177,17 @@ class _Member(Generic[State]):
         self._stalls.failed(failed, "a batch failed", error)
         assignment.reload(failed)
 
-    def _process(self, batch: GroupBatch[State]) -> None:
+    def _process(self, batch: GroupBatch[State], uncopied: list[TopicPartition]) -> None:
+        spec = self._spec
+        if uncopied:
+            batch.commit(uncopied, lambda _: None)
+            batch.changed.clear()
         for number, records in batch.records.items():
-            if min(map(offset_of, records)) < batch.states[number].next_offset:
-                raise KafkaNotReadyError(f"The offsets of {self._spec.topic} partition {number} went back")
+            first, position = min(map(offset_of, records)), batch.states[number].next_offset
+            if first < position:
+                raise KafkaNotReadyError(f"The offsets of {spec.topic} partition {number} went back")
+            if spec.count_deleted and first > position + MARKERS_IN_A_ROW:
+                spec.count_deleted(deleted_unread(Offsets(spec.kafka), spec.topic, number, position))
         self._role.process(batch)
 
     def _poll_during(self, processing: Future[None], batch: GroupBatch[State]) -> None:

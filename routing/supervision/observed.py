@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from contracts import drop_record
+from contracts.state_record import TRANSACTION_CHECK
+from routing.supervision import disk_watch, transaction_watch
 from routing.supervision.checks import liveness_checks, readiness_checks, reported_checks
 from routing.supervision.jvm import Jvm
 from routing.supervision.metrics import PREFIX, last_progress
@@ -20,6 +23,8 @@ from telemetry.addresses import Address
 from telemetry.health import Health
 from telemetry.last_batch import LastBatchCollector
 from telemetry.server import serving
+
+_FIRST_PAUSE = 10.0  # seconds; the first query needs the CPU, and a new cluster has no topics yet
 
 
 @contextmanager
@@ -47,11 +52,21 @@ def observed(
     def is_routing() -> bool:
         return supervisor.stats.state != STANDBY
 
-    watchdog = Watchdog(supervisor, abort, awaits_jvm=lambda: jvm.is_awaited)
-    state = describe(supervisor, trigger, Health.of(reported_checks(supervisor, watchdog)), router_id)
+    topics = supervisor.topics
+    disks = disk_watch.DiskWatch(supervisor.kafka, topics)
+    transactions = transaction_watch.TransactionWatch(supervisor.kafka, (topics.publishes, topics.inbox))
+    watchdog = Watchdog(
+        supervisor,
+        abort,
+        awaits_jvm=lambda: jvm.is_awaited,
+        is_held_back=lambda: transactions.holds_back(topics.publishes),
+    )
+    checks = reported_checks(supervisor, watchdog) | {TRANSACTION_CHECK: transactions.failure}
+    state = describe(supervisor, trigger, Health.of(checks), router_id, lambda: disks.state)
     reporter = router_reporter(supervisor, state)
     registry, drops = supervisor.metrics.registry, supervisor.metrics.drops
     registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))
+    registry.register(disks)
     ready = readiness_checks(supervisor, watchdog)
     with ExitStack() as stack:
         if trigger == "available-now":
@@ -61,6 +76,8 @@ def observed(
             reporter.start()
             stack.callback(stop_reporting)
             stack.enter_context(watchdog.running())
+            stack.enter_context(_repeating(disks.update, disk_watch.INTERVAL_SECONDS))
+            stack.enter_context(_repeating(transactions.update, transaction_watch.INTERVAL_SECONDS))
         if supervisor.hooks and (failures := supervisor.hooks.failures):
             registry.register(failures.tally)
             stack.enter_context(failures.following(is_routing, drops.add))
@@ -70,3 +87,21 @@ def observed(
             )
         stack.enter_context(serving(registry, address, ready, live=liveness_checks(watchdog)))
         yield
+
+
+@contextmanager
+def _repeating(update: Callable[[], None], seconds: float) -> Iterator[None]:
+    """In a thread that the stop does not wait for, because it may be waiting for Kafka."""
+    stopping = threading.Event()
+
+    def repeat() -> None:
+        pause = _FIRST_PAUSE
+        while not stopping.wait(pause):
+            update()
+            pause = seconds
+
+    threading.Thread(target=repeat, name=update.__qualname__, daemon=True).start()
+    try:
+        yield
+    finally:
+        stopping.set()

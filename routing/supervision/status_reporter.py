@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 from contracts import state_record
 from contracts.record_format import NEWEST_FORMAT
-from contracts.state_record import RouterState
+from contracts.state_record import DiskState, RouterState
 from contracts.wall_clock import epoch_ms
 from kafkaio.driver_writer import driver_writer
 from kafkaio.failure_history import Report
@@ -56,7 +56,11 @@ def _precedes(report: Report, own: RouterState) -> bool:
 
 
 def describe(
-    supervisor: Supervisor, trigger: str, health: Health, router_id: str | None = None
+    supervisor: Supervisor,
+    trigger: str,
+    health: Health,
+    router_id: str | None = None,
+    disk: Callable[[], DiskState | None] = lambda: None,
 ) -> Callable[[], RouterState]:
     """Return a function that gives the current state. The id defaults to the host name and process id."""
     incarnation, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), installed_version()
@@ -97,6 +101,7 @@ def describe(
             has_stable_id=bool(router_id),
             is_active=stats.is_active,
             takeovers=stats.takeovers,
+            disk=disk(),
             dropped=dropped,
             dropped_per_s=drops.per_second(sum(dropped.values())),
         )

@@ -8,6 +8,7 @@ new filter shapes, without rollovers   → restart
 the hooks file is edited               → restart (hooks_file.py)
 a target topic fails or returns (I11)  → roll over or restart with a new plan (planning.py)
 another router is active               → stand by (role.py)
+a stop without a successor             → route the rest, and store the position
 a damaged or foreign position          → exit
 a stall, or any other failure          → restart, a few times
 """
@@ -40,13 +41,13 @@ from routing.failures import Failure
 from routing.report_log import ReportLog
 from routing.supervision.election import Election
 from routing.supervision.hooks_file import HooksFile
-from routing.supervision.jvm import JVM_ERRORS
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.overlap import Overlap, PreparedQuery
 from routing.supervision.planning import REFRESH_SECONDS, Planner, QueryPlan
 from routing.supervision.role import WARM_UP_SECONDS, RouterRole
 from routing.supervision.router_stats import RUNNING, STOPPED, WAITING, RouterStats
 from sluicemq.kafka.timeouts import Backoff, round_trip
+from telemetry.jvm_signals import JVM_ERRORS
 from telemetry.spark_job import JVM_GONE
 
 MAX_FAILURES = 5
@@ -236,6 +237,7 @@ class Supervisor:
         postponed_since = math.inf
         while not query.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
             if self.role.is_over:
+                self._save_last_position(query)
                 return False
             if self.stall:
                 raise QueryError(self.stall)
@@ -271,6 +273,19 @@ class Supervisor:
                 continue
             due_at = time.monotonic() + interval
         return True
+
+    def _save_last_position(self, query: StreamingQuery) -> None:
+        """Without a successor, route what Kafka has by now. After a long stop, the rest would count as deleted."""
+        election = self.election
+        may_write_elsewhere = (
+            self.hooks is not None and self.rollover_seconds is None
+        )  # which no marker covers
+        if not (self._stopping.is_set() and election.is_contested and election.is_won) or may_write_elsewhere:
+            return
+        deadline = time.monotonic() + SECONDS_TO_PASS
+        barrier = self._barrier(self.plan, lambda: time.monotonic() > deadline or not query.isActive)
+        if proven := barrier.passed(self.plan.generation.number, SECONDS_TO_PASS):
+            self._planner.save(self.plan, barrier.past_markers(proven))
 
     def _needs_restart(self, query: StreamingQuery, is_outdated: bool) -> bool:
         """Check a query that starts its own batches, and so reloads its table by itself."""

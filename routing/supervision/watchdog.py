@@ -2,7 +2,7 @@
 
 It observes Kafka only and never calls the JVM, which may be what hangs. The router is *stalled* when Kafka accepts
 markers, they are not answered, no downlink grows, and it writes to no queue. A router with a backlog or a large fan-out
-does not answer either, but it keeps writing.
+does not answer either, but it keeps writing. Nor does one behind an open transaction, which no restart would end.
 """
 
 from __future__ import annotations
@@ -50,12 +50,14 @@ class Watchdog:
         abort: Callable[[str], None],
         clock: Callable[[], float] = time.monotonic,
         awaits_jvm: Callable[[], bool] = lambda: False,
+        is_held_back: Callable[[], bool] = lambda: False,
     ) -> None:
         """Watch a supervisor; `abort` gets a reason and must end the process without the main thread's help."""
         self._supervisor = supervisor
         self._abort = abort
         self._clock = clock
         self._awaits_jvm = awaits_jvm
+        self._is_held_back = is_held_back
         self._hung_checks = 0
         self._reachable_at = clock()
         self._stopping = threading.Event()
@@ -91,7 +93,9 @@ class Watchdog:
         if supervisor.stats.state == STANDBY:
             self.has_started = True
             self.routing = self.stalled = self._output = None
-        else:
+        elif not (
+            supervisor.role.stopping.is_set() and supervisor.role.is_over
+        ):  # no marker may follow its last position
             self._check_routing()
         if self.routing is None or self._output is not None:
             self._reachable_at = self._clock()
@@ -129,7 +133,8 @@ class Watchdog:
             self._output = self.stalled = None  # a restart would not help
             return
         self._fail(f"a message has not come through the router within {waited:.0f} s")
-        if is_queueing or output != self._output or self._supervisor.stats.state == WAITING:
+        awaits_kafka = self._supervisor.stats.state == WAITING or self._is_held_back()
+        if is_queueing or output != self._output or awaits_kafka:
             self._output, self._quiet_since, self.stalled = output, self._clock(), None
         else:
             self._escalate(self._clock() - self._quiet_since)

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
@@ -142,7 +143,8 @@ def _open_destination(spark: SparkSession, settings: Settings) -> ArchiveDestina
 def supervised(spark: SparkSession, settings: Settings, started: Callable[[], None]) -> Supervisor:
     """The supervisor of an archive."""
     return Supervisor(
-        start=lambda writer, checkpoint: start_query(spark, settings, writer, checkpoint),
+        start=partial(start_query, spark, settings),
+        start_last=partial(start_query, spark, replace(settings, trigger=AVAILABLE_NOW)),
         started=started,
         kafka=settings.kafka,
         topic=settings.topics.publishes,

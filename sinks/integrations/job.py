@@ -24,6 +24,7 @@ from configuration.arguments import parse_configured
 from configuration.errors import ConfigurationError
 from configuration.integrations.file import read_integrations
 from configuration.integrations.kafka import FromKafka, ToKafka
+from configuration.startup import configured_text
 from contracts import state_record
 from kafkaio.arguments import add_kafka_options, parsed_kafka
 from kafkaio.clients import new_best_effort_producer
@@ -37,6 +38,7 @@ from sinks.running import SparkSettings, check_spark, explain_failure, job_sessi
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from telemetry.announcements import announce
 from telemetry.background import exiting_on_failure
+from telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_MIB, RESERVE_VARIABLE, DiskReserve
 from telemetry.health import CachedCheck
 from telemetry.integrations import IntegrationCollector
 from telemetry.logs import configure_logs
@@ -87,11 +89,26 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     if not given.checkpoint or ":/" in given.checkpoint:
         parser.error("--checkpoint must be the path of a folder on the driver, not a URL")
     context = Context(
-        parsed_kafka(parser, given), named_topics(parser, given), Path(given.checkpoint).resolve()
+        parsed_kafka(parser, given),
+        named_topics(parser, given),
+        Path(given.checkpoint).resolve(),
+        _reserve(parser),
     )
     return Settings(
         given.file, given.worker_id or socket.gethostname(), context, parsed_telemetry(parser, given)
     )
+
+
+def _reserve(parser: argparse.ArgumentParser) -> DiskReserve | None:
+    folder = configured_text(FOLDER_VARIABLE)
+    try:
+        return (
+            DiskReserve(Path(folder), int(configured_text(RESERVE_VARIABLE) or RESERVE_MIB))
+            if folder
+            else None
+        )
+    except (OSError, ValueError) as error:
+        parser.error(f"check {FOLDER_VARIABLE} and {RESERVE_VARIABLE}: {error}")
 
 
 @exiting_on_failure("job")

@@ -22,6 +22,7 @@ from contracts.wall_clock import epoch_ms
 from kafkaio import KafkaConnection
 from kafkaio.integration_topic import IntegrationTopic
 from kafkaio.topics import create_topics
+from sinks.errors import SinkError
 from sinks.integrations.positions import SCRATCH, PositionFile
 from sinks.integrations.records import DIVERTED, RECORD, Limits, encode_for_inbox, encode_for_kafka
 from sinks.log import stream_log
@@ -29,6 +30,7 @@ from sinks.running import SparkSettings
 from sluicemq.columns.publishing import PROBLEM
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.kafka.sink import sink_options
+from telemetry.disk_reserve import DiskReserve
 from telemetry.integrations import IntegrationStats
 
 SPARK_SETTINGS: SparkSettings = {
@@ -52,6 +54,7 @@ class Context:
     kafka: KafkaConnection
     topics: KafkaTopics
     checkpoint: Path
+    reserve: DiskReserve | None = None
 
 
 class Query:
@@ -89,9 +92,7 @@ class Query:
     def running(self, spark: SparkSession, source: IntegrationTopic) -> Iterator[StreamingQuery]:
         """Run it while the block does."""
         table, name, offsets = self._table, self._stats.name, self._position.current.offsets
-        records = stream_log(
-            spark, source.kafka, source.name, offsets, table.batch_size, _FETCH_BYTES, fail_on_loss=True
-        )
+        records = stream_log(spark, source.kafka, source.name, offsets, table.batch_size, _FETCH_BYTES)
         if isinstance(table, ToKafka):
             rows = encode_for_kafka(records, name, table, self._limits)
         else:
@@ -119,6 +120,9 @@ class Query:
             if self._is_ending:
                 return
             try:
+                reserve = self._context.reserve
+                if isinstance(self._table, FromKafka) and reserve and (failure := reserve.failure()):
+                    raise SinkError(f"Its records wait: {failure.reason}.")
                 # Spark logs a batch's end before it runs it, and tells the function nothing but its number.
                 (ends,) = json.loads(offset_log.read_text().splitlines()[-1]).values()
                 # Without a shuffle, each source partition stays in one task, and so in order.

@@ -19,6 +19,7 @@ from sluicemq.formats.message_table import HIGHEST_AT_MS
 
 EARLIEST, LATEST = "earliest", "latest"
 _BEGINNING = datetime(1970, 1, 1, tzinfo=UTC)
+_UNIT_SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 _FEWEST_MS = 1e11
 """A smaller Unix time is in seconds: as milliseconds it would precede 1974."""
 
@@ -101,6 +102,12 @@ class LogPosition:
         if self.at_ms is not None:
             return log.offset_at(partition, self.at_ms)
         return log.bounds(partition)[self.end == LATEST]
+
+
+def duration_seconds(text: str) -> int | None:
+    """The length of a duration such as `90s`, `30m`, `12h` or `7d`; None for any other text."""
+    found = re.fullmatch(r"([0-9]{1,9})([smhd])", text.strip())
+    return int(found[1]) * _UNIT_SECONDS[found[2]] if found else None
 
 
 def position_text(position: PositionLike) -> str:

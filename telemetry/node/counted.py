@@ -76,6 +76,7 @@ COUNTED = (
             "rate": "publishes_over_rate",
             "delay": "delayed_refused",
             "retained": "retained_refused",
+            "disk": "disk_refused",
         },
         "reason",
     ),
@@ -146,6 +147,11 @@ COUNTED = (
         "retained_not_stored",
         "Messages published without RETAIN because the quota was used up.",
         "retained_not_stored",
+    ),
+    Counted(
+        "records_deleted_unread",
+        "Offsets that retention deleted before a coordinator read them.",
+        "deleted_unread",
     ),
     Counted("subscriptions_over_quota", "Filters rejected by a client's quotas.", "subscriptions_over_quota"),
     Counted(

@@ -46,3 +46,27 @@ def test_only_the_topics_of_frequent_transactions_may_keep_markers_for_minutes()
             TopicOverrides.parse(f"{rule}delete.retention.ms=600000")
     with pytest.raises(ContractError, match="at least 600000"):
         TopicOverrides.parse("sys.edges:delete.retention.ms=1000")
+
+
+def test_one_retention_applies_to_all_messages_and_segments_follow_it():
+    names = KafkaTopics()
+    topics = [
+        *names.shared(),
+        *names.of_edge("e"),
+        names.of_application("a"),
+        names.of_application_share("f"),
+    ]
+    for topic in topics:
+        config = TopicOverrides.keeping("2h").apply(topic).config
+        if ".msg." in topic.name and topic.config.get("retention.ms") == "604800000":
+            assert config["retention.ms"] == "7200000"
+        else:
+            assert config.get("retention.ms") == topic.config.get("retention.ms")
+        if "retention.ms" in config:
+            assert 2 * int(config["segment.ms"]) <= int(config["retention.ms"])
+
+
+@pytest.mark.parametrize("text", ["7", "9m", "a week", "-1d"])
+def test_an_invalid_retention_is_rejected(text):
+    with pytest.raises(ContractError, match="such as 12h"):
+        TopicOverrides.keeping(text)

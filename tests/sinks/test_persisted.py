@@ -17,6 +17,7 @@ from contracts.kafka_topics import KafkaTopic
 from contracts.persisted_record import clients_of
 from contracts.record_format import Sharing
 from kafkaio.recipient_lists import RecipientLists
+from kafkaio.topics import delete_records
 from sinks.batches import run_on_workers
 from sinks.errors import StoreAheadError
 from sinks.log import read_log
@@ -246,6 +247,26 @@ def test_a_store_of_another_kafka_is_rejected(spark: SparkSession, log: Log, set
     other = Log(log.bootstrap, type(log.topics)(f"{log.topics.prefix}-other"), partitions=2)
     with pytest.raises(StoreAheadError, match="empty the store to rebuild it"):
         store_all(spark, other, settings)
+
+
+def test_a_running_sink_that_retention_overtakes_counts_the_gap_once(spark, log, tmp_path, monkeypatch):
+    def run_late(batch, work):
+        if not deleted.is_set():
+            delete_records(log.bootstrap, log.topics.persisted, {log.partition_of("c"): offsets[15]})
+            deleted.set()
+        return run_on_workers(batch, work)
+
+    settings = StoreSettings(f"sqlite:///{tmp_path}/store.db", log.topics.prefix)
+    log.messages("c", 1)
+    store_all(spark, log, settings)
+    offsets, deleted = log.messages("c", 20), threading.Event()
+    monkeypatch.setattr("sinks.persisted.destination.run_on_workers", run_late)
+    assert store_all(spark, log, settings).progress.dropped["retention"] == 15
+    with closing(settings.open()) as store:
+        assert [one.offset for one in store.backlog(log.partition_of("c"), "c").messages] == [
+            0,
+            *offsets[15:],
+        ]
 
 
 def test_a_full_redis_drains(spark, log):

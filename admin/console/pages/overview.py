@@ -7,6 +7,8 @@ from typing import Any
 
 from nicegui import ui
 
+from admin.cluster.disk import outlook, space
+from admin.cluster.drops import amount
 from admin.console.calls import ApiError
 from admin.console.charts import Point, Series, lines
 from admin.console.listing import Cell
@@ -14,6 +16,7 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import Figures, facts, heading, notice, page_head
 from admin.formatting import counted, listed, rate, timestamp
+from contracts.state_record import DiskState
 from telemetry.escaping import printable
 
 REFRESH_SECONDS = 5.0
@@ -81,6 +84,7 @@ async def overview(view: View) -> None:
             "router": "Router",
         }
     )
+    disk = ui.label().classes("soft")
     drops = ui.element("section").classes("card")
     drops.set_visibility(False)
     with ui.element("div").classes("grid"):
@@ -102,6 +106,8 @@ async def overview(view: View) -> None:
         else:
             warnings.show("No component reports a problem.", "good")
         _show_figures(figures, found)
+        disk.set_text(_disk_line(DiskState(**found["disk"])) if found["disk"] else "")
+        disk.set_visibility(bool(found["disk"]))
         _show_drops(drops, found["drops"], found["most_dropped"])
         for name, chart in charts.items():
             chart.options.update(_options(name, samples))
@@ -152,13 +158,17 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
     figures.set("router", state, f"{ready}{counted(nodes['living'], 'node')}{silent}")
 
 
+def _disk_line(disk: DiskState) -> str:
+    return f"Kafka's disk: {space(disk)}; {outlook(disk)}."
+
+
 def _show_drops(card: ui.element, drops: Sequence[dict[str, Any]], most: Sequence[dict[str, Any]]) -> None:
     card.clear()
     card.set_visibility(bool(drops))
     with card:
         heading(2, "Dropped since each component started")
         facts(
-            (one["description"], Cell(f"{one['count']:,}", note=listed(list(one["by_name"]))))
+            (one["description"], Cell(amount(one["reason"], one["count"]), note=listed(list(one["by_name"]))))
             for one in drops
         )
         if most:
@@ -167,7 +177,7 @@ def _show_drops(card: ui.element, drops: Sequence[dict[str, Any]], most: Sequenc
 
 
 def _most_dropped(one: dict[str, Any]) -> tuple[str, Cell]:
-    note = f"{one['count']:,} dropped, last at {timestamp(one['last_at_ms'])}"
+    note = f"{amount(one['reason'], one['count'])} dropped, last at {timestamp(one['last_at_ms'])}"
     return one["description"], Cell(printable(one["name"]), note=note, mono=True)
 
 

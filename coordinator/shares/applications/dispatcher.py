@@ -67,6 +67,8 @@ class GroupDispatcher(GroupRole[GroupPartition]):
             session_timeout_ms=context.session_timeout_ms,
             is_cut_off=context.is_cut_off,
             transactional_id=lambda _: f"{group}@{context.node}",
+            positions=context.topics.positions,
+            count_deleted=context.counters.count_deleted,
         )
         self.worker: GroupWorker[GroupPartition] = GroupWorker(
             spec, self, previous.worker if previous else None

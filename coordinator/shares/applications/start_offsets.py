@@ -1,6 +1,6 @@
 """Starts a new group at the end of its shared-subscription topic, before its first SUBACK.
 
-A group that has members but no offsets is not new: Kafka has expired them, and the group reads all that the topic has.
+A group that has members but no offsets is not new: Kafka has expired them, and the group continues at their copies.
 
 Two coordinators may try at once. They use the same transactional id and check again after fencing, so only one commits.
 """
@@ -17,6 +17,7 @@ from contracts.link.application_shares import ShareRejection, parse_group
 from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
 from kafkaio.clients import new_consumer
 from kafkaio.groups.members import committed_offsets
+from kafkaio.groups.positions import Positions
 from kafkaio.offsets import Offsets
 from kafkaio.transactions import fencing_producer, transaction
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -95,7 +96,9 @@ class StartOffsets:
             return
         offsets = Offsets(self._kafka)
         starts = [TopicPartition(topic, *end) for end in offsets.ends(topic, partitions).items()]
+        positions = Positions(self._kafka, self._topics.positions, group, topic)
         with transaction(producer, self._kafka) as opened:
+            positions.write(opened, starts)
             opened.send_offsets(starts, consumer.consumer_group_metadata())
 
     def _has_offsets(self, consumer: Consumer, topic: str, partitions: int) -> bool:

@@ -17,6 +17,7 @@ from sluicemq.formats.errors import TopicError
 from sluicemq.formats.system_topics import SYSTEM_PREFIX, is_bridge_state
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX
 from telemetry.counters import Counters
+from telemetry.disk_reserve import DiskReserve
 
 if TYPE_CHECKING:
     from identity.rules import Permissions
@@ -25,7 +26,10 @@ if TYPE_CHECKING:
 class Admission:
     """Passes a publish to the ingress, or counts and rejects it."""
 
-    def __init__(self, ingress: Ingress, counters: Counters, *, may_delay: bool) -> None:
+    def __init__(
+        self, ingress: Ingress, counters: Counters, *, may_delay: bool, reserve: DiskReserve | None
+    ) -> None:
+        self._reserve = reserve
         self._may_delay = may_delay
         self._ingress = ingress
         self._counters = counters
@@ -41,7 +45,12 @@ class Admission:
             and not self._is_permitted(connection, permissions, packet)
         ):
             return
-        if packet.topic[:1] != "$":
+        if self._reserve is not None and self._reserve.is_reached():
+            self._counters.drop("disk_refused", connection.client_id)
+            (self._deny if packet.qos else self._ingress.reject)(
+                connection, packet, ReasonCode.QUOTA_EXCEEDED
+            )
+        elif packet.topic[:1] != "$":
             self._ingress.submit(connection, packet)
         elif not self._may_delay and packet.topic.startswith(DELAYED_PREFIX):
             self._counters.drop("delayed_refused", connection.client_id)

@@ -14,6 +14,7 @@ from edge.gateway.context import EdgeContext
 from edge.gateway.publish.admission import Admission
 from edge.gateway.publish.ingress import Ingress
 from edge.gateway.tracing.tracing import Tracing
+from telemetry.disk_reserve import DiskReserve
 from telemetry.stall_watchdog import StallWatchdog
 
 
@@ -62,10 +63,14 @@ class PublishPipeline:
         tracing: Tracing,
         session_events: SessionEvents,
         watchdog: StallWatchdog,
+        reserve: DiskReserve | None = None,
     ) -> None:
+        self.reserve = reserve
         self._session_events, self._spool = session_events, context.spool
         self.ingress = Ingress(context, tracing, watchdog, offsets.published)
-        self.admission = Admission(self.ingress, context.counters, may_delay=context.config.delayed_available)
+        self.admission = Admission(
+            self.ingress, context.counters, may_delay=context.config.delayed_available, reserve=reserve
+        )
         self.probes = Probes(context.link)
 
     def release(self, connection: Connection, packet_id: int) -> None:

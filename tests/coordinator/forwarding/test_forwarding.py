@@ -304,7 +304,9 @@ async def test_connack_does_not_wait_long_for_a_forwarder(edge, monkeypatch):
 
 async def test_packets_wait_for_a_queue_whose_first_page_follows_the_connack(world, edge):
     queued = world.route(30)
-    edge.open(handle=SimpleNamespace(session_present=True, is_provisional=False, may_decline=False))
+    edge.open(
+        handle=SimpleNamespace(session_present=True, is_provisional=False, may_decline=False, packet_ids=())
+    )
     edge.devices.attach(edge.client)
     assert edge.client.progress() is not None
     assert await edge.drain() == queued

@@ -74,6 +74,14 @@ def test_a_stall_is_reported_until_a_restart_has_helped(router):
     assert (router.failing(), router.exits) == (([], [], []), [])
 
 
+def test_an_open_transaction_restarts_nothing(router):
+    router.watchdog = Watchdog(
+        router.supervisor, router.exits.append, lambda: router.now, is_held_back=lambda: True
+    )
+    router.run(START_SECONDS)
+    assert (router.supervisor.stall, router.supervisor.election.is_stuck) == (None, False)
+
+
 def test_a_query_that_does_not_stop_ends_the_process(router):
     router.run(STALL_SECONDS)
     router.run(STOP_SECONDS)

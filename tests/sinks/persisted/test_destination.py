@@ -111,6 +111,7 @@ def test_a_store_that_another_sink_advances_during_the_start_is_not_ahead_of_kaf
 
     monkeypatch.setattr(supervision, "log_ends", lambda *_: dict(ends))
     monkeypatch.setattr(supervision, "Offsets", MagicMock())
+    monkeypatch.setattr(supervision, "overtaken", lambda *_: {})
     start, destination = MagicMock(), MagicMock(positions=positions, problem=lambda: None)
     supervision.Supervisor(start, lambda: None, None, "t", lambda: destination).run()
     assert start.called

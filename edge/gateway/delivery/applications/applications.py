@@ -95,6 +95,7 @@ class Applications(Feeds[ApplicationFeed]):
             partial(self._readers.rewind, topic),
             self._memory.read_ahead,
             requeuing,
+            partial(self._count_deleted, connection.client_id),
         )
         self._feeds[connection] = feed
         self._readers.begin(topic, start.progress.floor, feed)
@@ -114,6 +115,10 @@ class Applications(Feeds[ApplicationFeed]):
             self._reporting.settle(feed)
         settled()  # the connection's end follows the progress in the same log
         return sent
+
+    def _count_deleted(self, client_id: str, position: int) -> None:
+        """The coordinator counts the gap, as it does when a client returns."""
+        self._link.ask(OpenApplicationTopic(client_id, False, position), lambda _: None)
 
     def _start(self, granted: Granted, end: int) -> Start:
         progress, client_id = granted.application, granted.client_id

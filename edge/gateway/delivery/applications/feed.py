@@ -27,6 +27,7 @@ from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.pacing import Pace
 from kafkaio import Message as KafkaMessage
+from kafkaio.gaps import MARKERS_IN_A_ROW
 from kafkaio.records import position_of, record_headers
 from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
@@ -74,6 +75,7 @@ class ApplicationFeed:
         rewind: Callable[[int], None],
         budget: ReadAheadBudget[ReadAhead],
         requeuing: Requeuing | None = None,
+        jumped: Callable[[int], None] = lambda _position: None,
     ) -> None:
         """Prepare to deliver.
 
@@ -89,6 +91,7 @@ class ApplicationFeed:
             rewind: Resumes reading from an earlier offset.
             budget: The node's.
             requeuing: Takes the messages of share groups that the client has left, and calls `declined`.
+            jumped: Receives a position after which retention may have deleted records while the client was connected.
         """
         self.client_id = sender.client_id
         self.connection_id = connection_id
@@ -102,6 +105,8 @@ class ApplicationFeed:
         self._loop = asyncio.get_running_loop()
         self._releases = deque(self.reading.received_offsets)
         self._rewind = rewind
+        self._jumped = jumped
+        self._first_position = start.progress.floor
         self._ahead = ReadAhead(budget, bounds.bytes, self._read_again)
         self._unsent = self._ahead.messages
         self._evicted: deque[int] = deque()
@@ -157,6 +162,8 @@ class ApplicationFeed:
         if self._is_over or self._is_skipping:
             return
         _, offset = position_of(record)
+        if self._first_position < self.reading.position < offset - MARKERS_IN_A_ROW:
+            self._jumped(self.reading.position)
         was_evicted = bool(self._evicted) and self._take_evicted(offset)
         headers = record_headers(record)
         if probe_record.is_answer(headers):

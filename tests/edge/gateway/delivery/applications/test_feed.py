@@ -66,7 +66,7 @@ class Setting:
         self.told: list[tuple[Progress, Done | None]] = []
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
-        self.rewound = []
+        self.rewound, self.jumps = [], []
         memory = memory or DeliveryMemory(1 << 30, self.counters)
         connection = cast(Connection, self.client)
         self.progress_reporter = ProgressReporter(self._notify)
@@ -74,6 +74,7 @@ class Setting:
             Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,
+            jumped=self.jumps.append,
         )  # fmt: skip
 
     def _notify(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:
@@ -121,6 +122,12 @@ async def test_messages_are_sent_in_order_within_the_window() -> None:
     assert here.feed.end() == [0, 2]
     here.progress_reporter.settle(here.feed)
     assert here.told == [(Progress(0, acked=(1, 2)), None)]
+
+
+async def test_a_jump_past_more_than_markers_is_reported_unless_the_connect_has_counted_it():
+    here = Setting()
+    here.take(100, 102, 500, 501)
+    assert here.jumps == [103]
 
 
 async def test_the_window_also_limits_bytes(monkeypatch: Any) -> None:

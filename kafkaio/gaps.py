@@ -1,0 +1,27 @@
+"""Records that retention has deleted before a reader got to them (I23). A consumer skips them silently."""
+
+from __future__ import annotations
+
+import logging
+
+from kafkaio.offsets import Offsets
+
+log = logging.getLogger(__name__)
+
+MARKERS_IN_A_ROW = 4
+"""Transaction markers explain a jump of this many offsets. Retention deletes whole segments."""
+
+
+def deleted_unread(offsets: Offsets, topic: str, partition: int, position: int) -> int:
+    """Log and return how many offsets from a position on are gone; raises `KafkaException`."""
+    return report_gap(topic, partition, position, offsets.starts(topic, [partition])[partition])
+
+
+def report_gap(topic: str, partition: int, position: int, start: int) -> int:
+    """The same for a known start of the log. Markers take offsets too, so it is an upper bound of the messages."""
+    if start <= position:
+        return 0
+    log.warning(
+        "Retention deleted up to %d unread records of %s partition %d", start - position, topic, partition
+    )
+    return start - position
