@@ -43,7 +43,7 @@ def bench(
         list[int] | None,
         typer.Option(help="Millions of routes in the routes bench: 1 or 10 (needs 17 GiB); may be repeated."),
     ] = None,
-    soak_minutes: Annotated[float, typer.Option(min=1, help="Duration of `--only soak`.")] = 60.0,
+    soak_minutes: Annotated[float, typer.Option(min=1, help="Duration of `--only soak`.")] = 120.0,
     fleet_devices: Annotated[int, _fleet_option("Size of the fleet.", min=1)] = _FLEET.devices,
     fleet_variants: Annotated[str, _fleet_option(f"all, none, or some of {', '.join(VARIANTS)}.")] = "all",
     fleet_phases: Annotated[str, _fleet_option(f"all, or some of {', '.join(PHASES)}.")] = "all",

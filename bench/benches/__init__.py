@@ -14,6 +14,7 @@ from bench.benches.backlog import measure_backlog
 from bench.benches.backup import measure_backup
 from bench.benches.connections import measure_connections
 from bench.benches.delivered import measure_delivered, measure_delivered_edges, measure_delivered_fan_in
+from bench.benches.disk import measure_disk
 from bench.benches.distant_kafka import measure_distant_kafka
 from bench.benches.edge_start import measure_edge_start
 from bench.benches.fanout import measure_fanout
@@ -100,6 +101,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "authorization": measure_authorization,
     "administration": measure_administration,
     "applications": measure_applications,
+    "disk": measure_disk,
     "soak": measure_soak,
 }
 """All benches by name."""

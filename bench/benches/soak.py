@@ -13,27 +13,35 @@ from pathlib import Path
 
 import uvloop
 
+from admin.stack.ports import LOOPBACK, free_ports
 from bench.environment import Environment
 from bench.figures import Result
 from bench.load.churn import Churn, shifting_filter
-from bench.load.mixed import MixedTraffic
+from bench.load.mixed import STREAMS, MixedTraffic, Stream
+from bench.load.webhooks import serve_batches
 from bench.router_metrics import router_metrics
+from bench.soak.expirations import shorten_expirations
 from bench.soak.samples import Sample, append_sample, read_samples
-from bench.soak.usage import collected_usage, folder_usage, process_usage
+from bench.soak.usage import collected_usage, disk_space, folder_usage, process_usage
 from bench.soak.verdict import ROLLOVER_SECONDS, judge
 from bench.up import Up, running_up
+from edge.mqtt.packets import Publish
 
-_WARM_UP_SHARE = 0.25
+_WARM_UP_SHARE = 0.5
 _SAMPLE_SECONDS = 13.0
 """No multiple of the rollover interval, so that samples fall into all its phases."""
 _FEWEST_SAMPLES = 20
 _CHURN_CLIENTS, _CHANGES_PER_VISIT = 5, 15
+_VISITORS = 15
+_POSTED = Stream("webhook", 10, is_posted=True)
+_STREAMS = (*STREAMS, _POSTED)
+_WEBHOOK = '[webhook.soak]\nurl = "http://{host}:{port}"\nfilters = "mixed/webhook/+"\nbatch_size = 100\n'
 _SCRATCH = ("router/scratch", "router/snapshots", "router/checkpoint", "sink")
 _METRICS = ("generation", "table_routes", "table_shapes", "query_failures_total", "rollovers_total")
 
 
 def measure_soak(environment: Environment) -> Result:
-    """Memory, threads, files and scratch folders over an hour of rollovers, churn and traffic. Only with --only."""
+    """Memory, threads, files and folders over two hours of rollovers, churn and traffic. Only with --only."""
     environment.stop_stack()
     out = environment.out / time.strftime("soak-%Y%m%d-%H%M%S")
     data, temporary = environment.folder / "soak", environment.folder / "soak-tmp"
@@ -44,9 +52,20 @@ def measure_soak(environment: Environment) -> Result:
     # A temporary folder of its own, so that other programs' files do not count.
     variables = {"TMPDIR": str(temporary), "JAVA_TOOL_OPTIONS": f'-Djava.io.tmpdir="{temporary}"'}
     environment.notify(f"starting a stack on {data}; to see the results so far: python -m bench.soak {file}")
-    with running_up(data, "--batch-seconds", str(ROLLOVER_SECONDS), variables=variables) as up:
+    [endpoint] = free_ports(1)
+    (integrations := out / "integrations.toml").write_text(_WEBHOOK.format(host=LOOPBACK, port=endpoint))
+    flags = [
+        f"--batch-seconds={ROLLOVER_SECONDS}",
+        f"--archive={data}-archive",
+        f"--integrations={integrations.absolute()}",
+    ]
+    with running_up(data, *flags, variables=variables) as up:
+        (data / "ballast").unlink(missing_ok=True)  # it would hide the growth of the rest
         try:
-            uvloop.run(_Soak(up, folders, file).run(60 * environment.soak_minutes * environment.scale))
+            shorten_expirations(up.ready["kafka"])
+            uvloop.run(
+                _Soak(up, folders, file, endpoint).run(60 * environment.soak_minutes * environment.scale)
+            )
         except Exception as error:
             if not file.exists():
                 raise RuntimeError(f"the traffic did not start: {error!r}") from error
@@ -69,10 +88,12 @@ def _list_files(folders: Mapping[str, Path], file: Path) -> None:
 class _Soak:
     """Runs the clients, and writes the samples."""
 
-    def __init__(self, up: Up, folders: Mapping[str, Path], file: Path) -> None:
+    def __init__(self, up: Up, folders: Mapping[str, Path], file: Path, endpoint: int) -> None:
+        self._endpoint = endpoint
         self._up, self._folders, self._file = up, folders, file
         host, ports = up.ready["mqtt"][0]["host"], [address["port"] for address in up.ready["mqtt"]]
-        self._traffic = MixedTraffic(host, ports)
+        self._traffic = MixedTraffic(host, ports, _STREAMS)
+        self._visitors = Churn(host, ports, _VISITORS, changes_per_visit=1, publishes=True)
         self._churn = Churn(
             host, ports, _CHURN_CLIENTS, shifting_filter, _CHANGES_PER_VISIT, "mixed/retained/0"
         )
@@ -82,9 +103,11 @@ class _Soak:
         """SIGTERM ends the run early, with a verdict."""
         stopping = asyncio.Event()
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
+        endpoint = await serve_batches(self._posted, LOOPBACK, self._endpoint)
         async with self._traffic.flowing(), asyncio.TaskGroup() as tasks:
             self._began_at = time.monotonic()
             churning = tasks.create_task(self._churn.run())
+            visiting = tasks.create_task(self._visitors.run())
             interval = min(_SAMPLE_SECONDS, seconds / _FEWEST_SAMPLES)
             for is_warm, until in ((False, _WARM_UP_SHARE * seconds), (True, seconds)):
                 while (left := until - self._elapsed) > 0 and not stopping.is_set():
@@ -94,7 +117,12 @@ class _Soak:
                             await stopping.wait()
                 await self._sample(is_warm, collects=True)
             churning.cancel()
+            visiting.cancel()
+        endpoint.close()
         self._write(Sample(self._elapsed, is_warm=True, restarted=self._up.restarted(), is_drained=True))
+
+    def _posted(self, payload: bytes) -> None:
+        self._traffic.ledgers[_POSTED.name].receive(Publish("", payload))
 
     @property
     def _elapsed(self) -> float:
@@ -113,11 +141,13 @@ class _Soak:
         metrics = router_metrics(self._up.ready["metrics"]["router"])
         sample.router = {name: value for name, value in metrics.items() if name.partition("{")[0] in _METRICS}
         sample.usage = process_usage(self._up.pid) | folder_usage(self._folders)
+        sample.usage["data folder"] = {"disk space": disk_space(Path(self._up.ready["data"]))}
         if collects:
             sample.collected = collected_usage(self._up.pid)
 
     def _write(self, sample: Sample) -> None:
         sample.streams = {name: ledger.counts() for name, ledger in self._traffic.ledgers.items()}
         sample.changes = self._churn.changes
-        sample.client_failures = self._traffic.failures + self._churn.failures
+        sample.visits = self._visitors.changes
+        sample.client_failures = self._traffic.failures + self._churn.failures + self._visitors.failures
         append_sample(self._file, sample)

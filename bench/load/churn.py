@@ -57,6 +57,8 @@ class Churn:
     """If set, clients leave after about that many, and new ones come. Every third has a session that expires."""
     traffic_filter: str | None = None
     """A filter with messages, which each client holds too."""
+    publishes: bool = False
+    """Whether each visitor also sends itself a retained message on a new topic, and deletes it."""
     changes: int = 0
     """Acknowledged so far."""
     failures: int = 0
@@ -79,17 +81,22 @@ class Churn:
                 await asyncio.sleep(1)
 
     async def _visit(self, number: int) -> None:
-        length = self.changes_per_visit and self.changes_per_visit + number % self.clients
+        length = self.changes_per_visit and self.changes_per_visit + number % min(
+            self.clients, self.changes_per_visit
+        )
         expiry = _SESSION_EXPIRY if length and number % 3 == 0 else 0
         packet = Connect(
-            f"churn{os.getpid()}n{number}",
+            f"churn{os.getpid()}x{id(self):x}n{number}",
             ProtocolVersion.V5,
             clean_start=True,
             keep_alive=0,
             properties=Properties(session_expiry_interval=expiry),
         )
-        client = await answer(Client.connect(self.host, self.ports[number % len(self.ports)], packet))
+        port, has_message = self.ports[number % len(self.ports)], asyncio.Event()
+        client = await answer(Client.connect(self.host, port, packet, lambda _: has_message.set()))
         try:
+            if self.publishes:
+                await answer(_send_to_itself(client, number, has_message))
             if self.traffic_filter:
                 await answer(client.subscribe(Subscription(self.traffic_filter, 1)))
             held: deque[str] = deque()
@@ -112,3 +119,12 @@ class Churn:
             self.failures += 1
         else:
             self.changes += 1
+
+
+async def _send_to_itself(client: Client, number: int, has_message: asyncio.Event) -> None:
+    """Every tenth visitor does so through a new share group."""
+    topic = f"visits/{number}"
+    await client.subscribe(Subscription(topic if number % 10 else f"$share/g{number}/{topic}", 1))
+    await client.publish(topic, b"here", 1, True)
+    await has_message.wait()
+    await client.publish(topic, b"", 1, True)

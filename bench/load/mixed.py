@@ -36,6 +36,8 @@ class Stream:
     is_retained: bool = False
     members: int = 0
     """Of the share group; 0 is a plain subscriber."""
+    is_posted: bool = False
+    """Whether a webhook takes the subscriber's place. Its endpoint reports to the ledger."""
 
 
 STREAMS = (
@@ -87,11 +89,12 @@ class Ledger:
 
 
 class MixedTraffic:
-    """Runs `STREAMS`. Publishers use the first port, and subscribers take the ports in turn. All reconnect."""
+    """Runs streams. Publishers use the first port, and subscribers take the ports in turn. All reconnect."""
 
-    def __init__(self, host: str, ports: Sequence[int]) -> None:
+    def __init__(self, host: str, ports: Sequence[int], streams: Sequence[Stream] = STREAMS) -> None:
+        self._streams = streams
         self._host, self._ports = host, ports
-        self.ledgers = {stream.name: Ledger(stream) for stream in STREAMS}
+        self.ledgers = {stream.name: Ledger(stream) for stream in self._streams}
         self.failures = 0
         """Failed and lost connections so far."""
         self._publishers: dict[str, Client] = {}
@@ -102,14 +105,14 @@ class MixedTraffic:
         """Publish until the block ends, then wait for the last messages."""
         async with asyncio.TaskGroup() as group:
             tasks, subscribed = [], []
-            for stream in STREAMS:
-                for member in range(stream.members or 1):
+            for stream in self._streams:
+                for member in range(0 if stream.is_posted else stream.members or 1):
                     subscribed.append(asyncio.Event())
                     tasks.append(group.create_task(self._subscribe(stream, member, subscribed[-1].set)))
                 tasks.append(group.create_task(self._connect_publisher(stream)))
             for event in subscribed:
                 await answer(event.wait())
-            tasks += [group.create_task(self._publish(stream)) for stream in STREAMS]
+            tasks += [group.create_task(self._publish(stream)) for stream in self._streams]
             yield
             self._draining.set()
             deadline = time.monotonic() + _DRAIN_SECONDS

@@ -27,6 +27,7 @@ class Sample:
     """Each stream's `Ledger.counts`."""
     changes: int = 0
     """Of subscriptions."""
+    visits: int = 0
     client_failures: int = 0
     restarted: list[str] = field(default_factory=list)
     is_drained: bool = False

@@ -49,6 +49,16 @@ def folder_usage(folders: Mapping[str, Path]) -> Usage:
     return usage
 
 
+def disk_space(folder: Path) -> float:
+    """The MiB that its files take. Kafka's indexes are sparse, so their sizes would say little."""
+    blocks = 0
+    for parent, _, files in os.walk(folder):
+        for file in files:
+            with suppress(FileNotFoundError):
+                blocks += Path(parent, file).lstat().st_blocks
+    return round(512 * blocks / _MIB, 3)
+
+
 def _jvm_usage(pid: int) -> dict[str, float]:
     return {area: size / _MIB for area, size in memory_areas(pid).items()}
 

@@ -35,6 +35,7 @@ TOLERANCES = {
     "metaspace": Tolerance(0.05, 4, "MiB"),
     "old generation": Tolerance(0.1, 16, "MiB"),
     "size": Tolerance(0.1, 1, "MiB"),
+    "disk space": Tolerance(0.05, 0, "MiB"),
     "files": Tolerance(0.1, 20),
 }
 _COLLECTED = ("metaspace", "old generation")
@@ -94,6 +95,7 @@ def _traffic_figures(last: Sample) -> list[Figure]:
         count("resent with DUP to a QoS 1 subscriber that reconnected", "resent"),
         count("withheld by a publisher that was disconnected or too far ahead", "withheld"),
         Figure("subscription changes", last.changes, ""),
+        Figure("visitors with a new client id, filter and topic", last.visits, ""),
         Figure("failed requests and lost connections", last.client_failures, "", at_most(0)),
     ]
 
