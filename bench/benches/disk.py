@@ -64,7 +64,8 @@ def _measure(environment: Environment, codec: str) -> dict[tuple[str, str], floa
 
 
 async def _on_each_path(stack: Stack, log: Path, pids: list[int], count: int) -> dict[tuple[str, str], float]:
-    arrived, publishers = asyncio.Semaphore(0), {}
+    arrived = asyncio.Semaphore(0)
+    publishers: dict[str, Client] = {}
 
     async def connect(node: int, client_id: str) -> Client:
         packet = Connect(client_id, ProtocolVersion.V3_1_1, client_id == "clean", keep_alive=0)
@@ -86,7 +87,7 @@ async def _on_each_path(stack: Stack, log: Path, pids: list[int], count: int) ->
         publishers[path] = await connect(2 if path == "edge" else 0, f"to-{path}")
     for path in _PATHS:  # until the JVMs are warm, and the router's table has the subscriptions
         await send(path)
-    found = {}
+    found: dict[tuple[str, str], float] = {}
     for path, name in _PATHS.items():
         sizes, cpu = _sizes(log), sum(map(tree_cpu_seconds, pids))
         await send(path)

@@ -66,8 +66,8 @@ class Inspector(TopicAdmin):
                     for one in topic["partitions"]
                 }
                 is_known = folder.get("total_bytes", -1) > 0
-                space = (folder["usable_bytes"], folder["total_bytes"]) if is_known else (None, None)
-                found.append(LogDirectory(broker["broker"], folder["log_dir"], *space, sizes))
+                free, total = (folder["usable_bytes"], folder["total_bytes"]) if is_known else (None, None)
+                found.append(LogDirectory(broker["broker"], folder["log_dir"], free, total, sizes))
         return found
 
     def group_names(self) -> list[str]:

@@ -216,6 +216,7 @@ def test_kafka_topic_names() -> None:
         ("tbmq.msg.inbox", 5),
         ("tbmq.sys.edges", 5),
         ("tbmq.client.attachments", 7),
+        ("tbmq.sys.positions", 1),
         ("tbmq.sys.router", 3),
         ("tbmq.sys.clock", 3),
     ]
@@ -235,7 +236,7 @@ def test_kafka_topic_settings() -> None:
     compacted = {name for name, config in topics.items() if config.get("cleanup.policy") == "compact"}
     assert compacted == {
         "client.subscriptions", "client.session", "sys.app.removed", "msg.shared.state", "msg.delayed",
-        "msg.retained", "sys.state", "sys.edges", "sys.router",
+        "msg.retained", "sys.state", "sys.edges", "sys.router", "sys.positions",
     }  # fmt: skip
     assert topics["msg.persisted"] == {"max.message.bytes": "3145728", "retention.ms": "604800000"}
     assert topics["client.session.event.request"]["retention.ms"] == "86400000"

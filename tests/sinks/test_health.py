@@ -40,6 +40,7 @@ def cluster(monkeypatch):
 def session(monkeypatch):
     session = MagicMock()
     monkeypatch.setattr(running, "SparkSession", session)
+    monkeypatch.setattr(running, "forwarding_sigterm", MagicMock())
     monkeypatch.setattr(running, "configure_logs", MagicMock())
     monkeypatch.setattr(running, "check_access", MagicMock())
     return session

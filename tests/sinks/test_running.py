@@ -50,6 +50,7 @@ def spark(monkeypatch: pytest.MonkeyPatch) -> MagicMock:
     session = MagicMock()
     monkeypatch.setattr(running, "SparkSession", session)
     monkeypatch.setattr("sinks.running.signal.signal", lambda *_: None)
+    monkeypatch.setattr(running, "forwarding_sigterm", MagicMock())
     return session
 
 

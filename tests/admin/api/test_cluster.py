@@ -151,7 +151,7 @@ def test_kafka_topics(admin: TestClient, fakes: FakeParts) -> None:
     fakes.kafka.add(
         replace(
             fakes.kafka.there["tbmq.msg.all"],
-            config={"retention.ms": "1000", "max.message.bytes": "2097152"},
+            config={"retention.ms": "1000", "max.message.bytes": "2097152", "segment.ms": "151200000"},
         ),
         KafkaTopic("tbmq.msg.app.billing", 1),
         KafkaTopic("elsewhere", 1),
@@ -162,7 +162,7 @@ def test_kafka_topics(admin: TestClient, fakes: FakeParts) -> None:
         {
             "name": "tbmq.msg.all", "role": "publishes", "partitions": 2, "replicas": 2, "size_bytes": 200,
             "records": 8, "retention_ms": 1000, "is_compacted": False,
-            "config": {"retention.ms": "1000", "max.message.bytes": "2097152"},
+            "config": {"retention.ms": "1000", "max.message.bytes": "2097152", "segment.ms": "151200000"},
             "differences": [{"setting": "retention.ms", "wanted": "604800000", "found": "1000"}],
         }
     ]}  # fmt: skip

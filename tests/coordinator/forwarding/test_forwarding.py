@@ -2,7 +2,6 @@
 
 import asyncio
 import random
-from types import SimpleNamespace
 
 import pytest
 
@@ -12,6 +11,7 @@ from contracts.link.port import FENCED, Log
 from contracts.persisted_record import EventKind, packet_id
 from coordinator.forwarding.backlog import Backlog, Room
 from coordinator.forwarding.partition import STREAM_TIMEOUT
+from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import PubComp, PubRec, PubRel
 from tests.coordinator.forwarding.harness import TOPICS, Edge
@@ -304,9 +304,7 @@ async def test_connack_does_not_wait_long_for_a_forwarder(edge, monkeypatch):
 
 async def test_packets_wait_for_a_queue_whose_first_page_follows_the_connack(world, edge):
     queued = world.route(30)
-    edge.open(
-        handle=SimpleNamespace(session_present=True, is_provisional=False, may_decline=False, packet_ids=())
-    )
+    edge.open(handle=SessionHandle("c", session_present=True))
     edge.devices.attach(edge.client)
     assert edge.client.progress() is not None
     assert await edge.drain() == queued

@@ -75,6 +75,7 @@ def test_each_drop_is_counted_with_its_reason(sink):
         "session_ended": 1,
         "ttl": 2,
         "message_expiry": 3,
+        "retention": 0,
     }
 
 
