@@ -25,7 +25,9 @@ def test_create_check_describe(kafka: LiveKafka, unique: Callable[[str], str]) -
         assert administration.create(topics) == [topic.name for topic in topics]
         assert administration.differences(topics) == []
         assert administration.create(topics) == []
-        assert administration.existing(prefix=names.prefix) == sorted(topics, key=lambda topic: topic.name)
+        assert administration.existing(prefix=names.prefix) == sorted(
+            map(TopicOverrides().apply, topics), key=lambda topic: topic.name
+        )
 
 
 @pytest.mark.integration
@@ -39,6 +41,7 @@ def test_topic_differences_are_reported(kafka: LiveKafka, unique: Callable[[str]
             Difference(name, "partitions", "2", "1"),
             Difference(name, "cleanup.policy", "compact", "delete"),
             Difference(name, "retention.ms", "5", "the cluster's default"),
+            Difference(name, "segment.ms", "10000", "the cluster's default"),
         ]
 
 

@@ -84,7 +84,9 @@ def test_topics_are_compared_with_the_database() -> None:
 def test_create_list_remove(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     prefix = unique("share")
     where = ["--kafka", kafka.bootstrap, "--topic-prefix", prefix]
-    wanted = KafkaTopics(prefix).of_application_share("a/+/#", 3, {"retention.ms": "5000"})
+    wanted = KafkaTopics(prefix).of_application_share(
+        "a/+/#", 3, {"retention.ms": "5000", "segment.ms": "10000"}
+    )
     made = ["share", "create", "a/+/#", *where, "--partitions", "3", "--properties", "retention.ms:5000"]
     assert run(app, made).exit_code == 0
     assert run(app, made).exit_code == 0

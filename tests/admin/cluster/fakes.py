@@ -28,6 +28,7 @@ from contracts.state_record import (
     SinkState,
     SpoolState,
 )
+from contracts.topic_overrides import TopicOverrides
 
 NOW = 1_700_000_000.0
 GATEWAY = GatewayState(
@@ -193,7 +194,8 @@ class FakeParts:
         self.names = KafkaTopics()
         self.states = FakeStates()
         self.kafka = FakeKafka()
-        self.kafka.add(*self.names.shared(publish_partitions=2), *self.names.of_node("gw1"))
+        topics = (*self.names.shared(publish_partitions=2), *self.names.of_node("gw1"))
+        self.kafka.add(*map(TopicOverrides().apply, topics))
         self.cluster = ObservedCluster(
             ClusterSettings("fake:1", sinks=sinks or SinkUrls()), self.states, self.kafka
         )
