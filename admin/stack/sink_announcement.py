@@ -7,6 +7,7 @@ import logging
 from admin.clients.writing import Writer
 from admin.stack.sink import Sinks
 from contracts import state_record
+from contracts.record_format import NEWEST_FORMAT
 from contracts.state_record import SinkState
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException
@@ -28,7 +29,10 @@ def announce_sinks(kafka: Kafka, topic: str, sinks: Sinks, *, forget_others: boo
     writer, now_ms = Writer(kafka), epoch_ms()
     try:
         for name, destination in destinations.items():
-            key, value = state_record.encode(SinkState(name, now_ms, _INTERVAL_SECONDS, now_ms, "starting"))
+            state = SinkState(
+                name, now_ms, _INTERVAL_SECONDS, now_ms, "starting", record_format=NEWEST_FORMAT
+            )
+            key, value = state_record.encode(state)
             if destination or forget_others:
                 writer.write(topic, key, value if destination else None)
     except KafkaException as error:
