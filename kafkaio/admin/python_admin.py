@@ -23,6 +23,8 @@ from sluicemq.kafka.timeouts import round_trip
 # At debug level these log every request, including the password or token of a login.
 logging.getLogger("kafka.net.connection").setLevel(logging.INFO)
 logging.getLogger("kafka.protocol.parser").setLevel(logging.INFO)
+# It warns whenever a busy machine delays its own thread by 0.1 s.
+logging.getLogger("kafka.net.selector").setLevel(logging.ERROR)
 
 
 def new_python_admin(kafka: Kafka, seconds: float) -> KafkaAdminClient:

@@ -44,6 +44,8 @@ class DiskWatch(Collector):
                 self.state = min(self._sample(inspector), key=_urgency, default=None)
         except KafkaIOError as error:  # a managed service may refuse, and an outage has its own check
             _log.debug("Cannot describe Kafka's log directories: %s", error)
+        except Exception as error:  # no answer of an unusual broker may end the router
+            _log.warning("Cannot forecast Kafka's disk: %r", error)
 
     def collect(self) -> Iterator[Metric]:
         """A gauge has no sample while its value is unknown."""
