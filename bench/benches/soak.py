@@ -8,7 +8,7 @@ import signal
 import time
 import traceback
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 
 import uvloop
@@ -103,8 +103,8 @@ class _Soak:
         """SIGTERM ends the run early, with a verdict."""
         stopping = asyncio.Event()
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
-        endpoint = await serve_batches(self._posted, LOOPBACK, self._endpoint)
-        async with self._traffic.flowing(), asyncio.TaskGroup() as tasks:
+        async with AsyncExitStack() as stack, self._traffic.flowing(), asyncio.TaskGroup() as tasks:
+            stack.callback((await serve_batches(self._posted, LOOPBACK, self._endpoint)).close)
             self._began_at = time.monotonic()
             churning = tasks.create_task(self._churn.run())
             visiting = tasks.create_task(self._visitors.run())
@@ -118,7 +118,6 @@ class _Soak:
                 await self._sample(is_warm, collects=True)
             churning.cancel()
             visiting.cancel()
-        endpoint.close()
         self._write(Sample(self._elapsed, is_warm=True, restarted=self._up.restarted(), is_drained=True))
 
     def _posted(self, payload: bytes) -> None:

@@ -54,7 +54,7 @@ NEEDS = {
         "telemetry",
         "admin/cli",
     )
-    - {"stores.postgresql"}
+    - {"stores.postgresql", "telemetry.jvm_signals"}
     | {"sluicemq", "sluicemq.__main__"},
     "postgresql": ["stores.postgresql"],
     "mysql": ["pymysql"],

@@ -76,6 +76,7 @@ def test_a_missing_connector_is_reported_and_restarts_count_across_processes(clu
 def test_repeated_failures_name_the_position_and_the_remedy(cluster, monkeypatch):
     monkeypatch.setattr(supervision, "MAX_FAILURES", 0)
     monkeypatch.setattr(supervision, "log_ends", lambda *_: {0: 3, 1: 9})
+    monkeypatch.setattr(supervision, "overtaken", lambda *_: {})
     destination = MagicMock(positions=lambda _: {0: 3, 1: 7}, problem=lambda: None)
     start = MagicMock(side_effect=BatchFailedError("java.lang.OutOfMemoryError: Java heap space"))
     for _ in range(2):

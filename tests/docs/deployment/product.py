@@ -76,7 +76,8 @@ def check_command(
             known = {"SPARK_HOME", KAFKA_CONFIG} | _TELEMETRY | _JOB_VARIABLES.get(name, set())
         else:
             options, known = _check_sluicemq(words[1:])
-    known.add("SLUICEMQ_DEVICES")  # one value for the whole cluster, which only some components read
+    # One value for the whole cluster, which only some components read.
+    known |= {"SLUICEMQ_DEVICES", "SLUICEMQ_RETENTION"}
     assert environment.keys() - used <= known, environment.keys() - used - known
     return options
 
