@@ -73,16 +73,19 @@ class Overflow:
         """The same for the shared ones."""
         return range(0) if self.shared_from is None else range(self.shared_from, self.last + 1)
 
-    def settled(self, finished: int, settlement: Settlement) -> tuple[Overflow | None, int]:
+    def settled(self, finished: int, settlement: Settlement, later: int = 0) -> tuple[Overflow | None, int]:
         """Apply a batch's events, which have acknowledged `finished` of the trimmed messages.
+
+        `later` of those follow the `dropped` mark: the sink has trimmed them after the forwarder's look.
 
         Returns:
             What remains, if anything, and how many messages are dropped now. A repeated mark drops none.
         """
         dropped, loaded, released = settlement
-        remaining = unsettled = max(self.unsettled - max(finished - released, 0), 0)
+        finished = max(finished - released, 0)
+        remaining = unsettled = max(self.unsettled - finished, 0)
         if self._has(dropped):
-            remaining = min(unsettled, self.total - dropped.total)
+            remaining = min(unsettled, max(self.total - dropped.total - min(later, finished), 0))
         rest = replace(
             self,
             first=min(loaded.last + 1, self.last) if self._has(loaded) else self.first,

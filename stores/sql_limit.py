@@ -61,9 +61,12 @@ class QueueLimit:
         dropped, over, changed = Counter[str](), [], []
         for client_id, overflow in self._overflows([name for name, one in clients.items() if one.has_events]):
             changes = clients[client_id]
-            finished = self._count_trimmed(client_id, overflow, changes.deleted | changes.received)
+            offsets, mark = changes.deleted | changes.received, changes.settlement.dropped
+            after_mark = {offset for offset in offsets if offset > mark.last}
+            later = self._count_trimmed(client_id, overflow, after_mark)
+            finished = later + self._count_trimmed(client_id, overflow, offsets - after_mark)
             if changes.cleared is None:
-                rest, count = overflow.settled(finished, changes.settlement)
+                rest, count = overflow.settled(finished, changes.settlement, later)
             else:  # the session's owner returns shared messages to their groups
                 ended = overflow.settled(finished, changes.settlement._replace(dropped=overflow.mark))
                 rest, count = None, 0 if overflow.shared else ended[1]

@@ -145,6 +145,7 @@ local function finish_trimmed(queue, offset)
   local overflow = queue.overflow
   if overflow and overflow.first <= tonumber(offset) and tonumber(offset) <= overflow.last then
     queue.finished = queue.finished + 1
+    queue.later = queue.later + (tonumber(offset) > queue.dropped.last and 1 or 0)
   end
 end
 
@@ -152,8 +153,13 @@ local function settle(queue)
   local overflow = queue.overflow
   local function has(mark) return mark.last >= overflow.first and mark.total <= overflow.total end
   local function is_current(mark) return mark.last == overflow.last and mark.total == overflow.total end
-  local unsettled = math.max(overflow.unsettled - math.max(queue.finished - queue.released, 0), 0)
-  overflow.unsettled = has(queue.dropped) and math.min(unsettled, overflow.total - queue.dropped.total) or unsettled
+  local finished = math.max(queue.finished - queue.released, 0)
+  local unsettled = math.max(overflow.unsettled - finished, 0)
+  overflow.unsettled = unsettled
+  if has(queue.dropped) then
+    local after_mark = overflow.total - queue.dropped.total - math.min(queue.later, finished)
+    overflow.unsettled = math.min(unsettled, math.max(after_mark, 0))
+  end
   dropped = dropped + noted(queue, 'queue_limit', unsettled - overflow.unsettled)
   if is_current(queue.dropped) then
     overflow.shared_from = nil
@@ -236,7 +242,7 @@ end
 
 for key = first_client, #KEYS, 4 do
   local messages, received, expiries = KEYS[key], KEYS[key + 1], KEYS[key + 2]
-  local queue = {overflow_key = KEYS[key + 3], finished = 0}
+  local queue = {overflow_key = KEYS[key + 3], finished = 0, later = 0}
   queue.id, queue.shared_marker = take(), take()
   queue.dropped, queue.loaded, queue.released = take_mark(), take_mark(), tonumber(take())
   local trim_below, counts_cleared, cleared, kept = take(), take() == '1', take(), {}

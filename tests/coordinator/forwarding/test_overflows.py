@@ -231,6 +231,20 @@ async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause, m
     assert (list(client.acknowledged), await client.dropped()) == (client.plain[LIMIT:], LIMIT)
 
 
+async def test_drops_count_at_once_although_the_sink_trims_more_just_after_the_load(client):
+    world = client.world
+    client.publish(10 + LIMIT)
+    world.sink()
+    client.publish(20)
+    before_load = len(world.log)
+    await client.connect()
+    world.sink(before_load)
+    await (
+        client.drain()
+    )  # one batch has the load's events, and the acknowledgements of what was trimmed since
+    assert (list(client.acknowledged), await client.dropped()) == (client.plain[10:], 10)
+
+
 @pytest.mark.parametrize("replay_lag", [0, 3, 20])
 async def test_a_search_of_the_log_skips_duplicates_of_earlier_messages(client, replay_lag):
     world, client.replay_lag = client.world, replay_lag
