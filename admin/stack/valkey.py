@@ -53,8 +53,6 @@ class ValkeyServer:
             "dir": str(self.data.absolute()),
             "appendonly": "yes",
             "appendfsync": "everysec",
-            # By default it grows to 64 MiB, however little is queued.
-            "auto-aof-rewrite-min-size": "4mb",
             # The append-only file makes snapshots redundant.
             "save": "",
             # The sink never rewrites stored messages, so eviction would lose them.

@@ -62,7 +62,7 @@ def measure_soak(environment: Environment) -> Result:
     with running_up(data, *flags, variables=variables) as up:
         (data / "ballast").unlink(missing_ok=True)  # it would hide the growth of the rest
         try:
-            shorten_expirations(up.ready["kafka"])
+            shorten_expirations(up.ready["kafka"], up.ready["store"])
             uvloop.run(
                 _Soak(up, folders, file, endpoint).run(60 * environment.soak_minutes * environment.scale)
             )

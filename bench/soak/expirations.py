@@ -1,6 +1,8 @@
-"""Shortens Kafka's expirations, so that a soak's first hour fills its disk as weeks would."""
+"""Shortens the cycles in which Kafka and the store free space, so that a soak's first hour fills its disk as weeks would."""
 
 from __future__ import annotations
+
+from redis import Redis
 
 from admin.kafka_topics import topic_administration
 
@@ -13,8 +15,12 @@ _COMPACTED = {
 }
 
 
-def shorten_expirations(kafka: str) -> None:
+def shorten_expirations(kafka: str, store: str) -> None:
     """Let every topic keep messages, tombstones and markers for ten minutes; Kafka's own topics too."""
+    with Redis.from_url(store) as server:
+        server.config_set(
+            "auto-aof-rewrite-min-size", "4mb"
+        )  # its file takes hours to reach the default of 64 MiB
     with topic_administration(kafka) as administration:
         admin = administration.admin
         topics = admin.describe({*admin.names(), "__consumer_offsets", "__transaction_state"})

@@ -27,6 +27,7 @@ REQUIRED = {
     "a chaos run": "tests/bench/chaos/test_run.py",
     "a reconnect storm": "tests/storm/test_storm.py",
     "firmware for a fleet": "tests/sizes/test_firmware.py::test_an_image",
+    "a long stop": "tests/ageing/test_holiday.py::test_nothing_is_repeated",
     "a slow Kafka": "tests/slow_kafka/",
     "Spark 3.5": "tests/packaging/test_spark_wheel.py::test_a_job_reads_and_writes",
     "Spark Connect": "tests/library/test_platforms.py::test_the_main_paths_work_through_connect",

@@ -27,11 +27,11 @@ def environment(tmp_path, monkeypatch):
             log = data.with_suffix(".err")
             log.write_text("Kafka is up\nsink ended (signal 9); restart 1 in 0.5 s\n")
             ready = {"mqtt": [{"host": broker.host, "port": broker.ports[0]}], "metrics": {"router": ""}}
-            yield Up(ready | {"kafka": "", "data": data}, 0.0, broker.pid, log)
+            yield Up(ready | {"kafka": "", "store": "", "data": data}, 0.0, broker.pid, log)
 
     monkeypatch.setattr(soak, "running_up", running_up)
     monkeypatch.setattr(soak, "router_metrics", lambda _url: {"generation": 1.0})
-    monkeypatch.setattr(soak, "shorten_expirations", lambda _kafka: None)
+    monkeypatch.setattr(soak, "shorten_expirations", lambda *_: None)
     monkeypatch.setattr(soak, "_STREAMS", soak.STREAMS)  # Mosquitto has no webhook
     monkeypatch.setattr(soak, "_SAMPLE_SECONDS", 0.01)
     return Environment(Console(quiet=True), folder=tmp_path, out=tmp_path / "out")
