@@ -1,4 +1,4 @@
-"""Shortens the cycles in which Kafka and the store free space, so that a soak's first hour fills its disk as weeks would."""
+"""Shortens the cycles in which Kafka and the store free space, so that a soak's disk is level within an hour."""
 
 from __future__ import annotations
 

@@ -97,6 +97,6 @@ async def test_a_router_kill_loses_nothing(stack, connect):
     )
 
 
-@pytest.mark.parametrize("part", ["valkey", "sink"])
+@pytest.mark.parametrize("part", ["valkey", pytest.param("sink", marks=pytest.mark.long)])
 async def test_persistent_sessions_survive_a_kill_of_the_store_or_its_sink(stack, connect, part):
     await kill_during(stack, connect, [part], persistent.sessions_get_every_message)
