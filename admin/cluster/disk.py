@@ -7,9 +7,8 @@ from contracts.state_record import DiskState
 
 _DAY = 86_400
 _WARNING_SECONDS = 7 * _DAY
-_EXTRAPOLATION = (
-    24  # an hour's traffic justifies a warning about the next day, and a burst none about next week
-)
+# An hour's traffic justifies a warning about the next day, but not about next week.
+_EXTRAPOLATION = 24
 _LOW_SHARE, _LOW_BYTES = 0.1, 2 << 30
 
 

@@ -93,9 +93,8 @@ class Watchdog:
         if supervisor.stats.state == STANDBY:
             self.has_started = True
             self.routing = self.stalled = self._output = None
-        elif not (
-            supervisor.role.stopping.is_set() and supervisor.role.is_over
-        ):  # no marker may follow its last position
+        # A stopping router must write no marker after the position that it stores last.
+        elif not (supervisor.role.stopping.is_set() and supervisor.role.is_over):
             self._check_routing()
         if self.routing is None or self._output is not None:
             self._reachable_at = self._clock()
