@@ -28,7 +28,7 @@ _HEAP_MIB = 480
 """Spark's minimum. Most of it stays untouched, because `_JVM` keeps the young generation small."""
 _ARCHIVE_HEAP_MIB = 1_024
 """Each open file buffers a row group, and a backlog opens files for many hours at once."""
-_JVM = f"-XX:+UseSerialGC -Xms64m -Xmn36m -XX:SurvivorRatio=4 -Xss2m {' '.join(LEAN_MEMORY)}"
+_JVM = f"-XX:+UseSerialGC -XX:-ShrinkHeapInSteps -Xms64m -Xmn36m -XX:SurvivorRatio=4 -Xss2m {' '.join(LEAN_MEMORY)}"
 """A batch needs only a few MiB at a time, but the JVM fills whatever young generation it gets."""
 _FOR_PYTHON = "-XX:ReservedCodeCacheSize=96m -XX:MaxMetaspaceSize=192m"
 _JIT = (
@@ -139,6 +139,9 @@ def sink_part(
         "spark.driver.memory": heap,
         "spark.driver.extraJavaOptions": f"{_JVM} {_FOR_ARCHIVE if sinks.archive else _FOR_PYTHON}",
     }
+    if sinks.archive:
+        # The hourly compaction leaves 300 MiB of garbage, and only a full collection returns that to the system.
+        settings["spark.cleaner.periodicGC.interval"] = "2min"
     if cluster and extra:
         settings["spark.executor.memory"] = heap
     jars = delta_jars() if sinks.archive and sinks.archive_format == ArchiveFormat.DELTA else []
