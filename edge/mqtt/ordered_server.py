@@ -13,22 +13,24 @@ DISCONNECT, EOF, an error    the CONNECT is accepted and earlier subscription ch
 ===========================  ======================================================================
 
 Consecutive packets of one kind are pipelined. PINGREQ, AUTH and acknowledgements of deliveries bypass the backlog.
+A change that begins takes along the waiting ones that concern other topics (``look_ahead``).
 
 ``hold_packets`` makes the first three rows and PINGREQ also wait for messages that the application has yet to deliver.
 While subscription changes cannot complete, ``defer_changes`` sets them aside, so that publishes are still answered.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import ClassVar
+from typing import ClassVar, cast
 
 from edge.mqtt.errors import PacketTooLargeError, RemoteProtocolError
 from edge.mqtt.events import OversizeReceived, PublishDropped
 from edge.mqtt.inflight import Inbound
 from edge.mqtt.limits import ServerLimits
-from edge.mqtt.packets import Connect, Disconnect, Packet, PingReq, Publish, PubRel
+from edge.mqtt.look_ahead import BEGUN, MOST_PACKETS, Answer, Change, LookAhead, independent_changes
+from edge.mqtt.packets import Connect, Disconnect, Packet, PingReq, Publish, PubRel, SubAck, UnsubAck
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.reading import READERS, STEP_BYTES, read_in_steps
@@ -76,11 +78,12 @@ class OrderedServerConnection(ServerConnection):
     """Adds the backlog. Call ``resume`` when ``can_resume``, and stop reading while ``backlog_bytes`` is high."""
 
     __slots__ = (
+        "_ahead",
         "_backlog",
         "_backlog_bytes",
         "_change_bytes",
         "_change_kind",
-        "_change_sizes",
+        "_changes",
         "_decoding",
         "_deferred",
         "_ending",
@@ -100,7 +103,8 @@ class OrderedServerConnection(ServerConnection):
         self._ending: Callable[[], None] | None = None  # behind the backlog
         self._decoding: Iterator[Packet | None] | None = None  # of the backlog's first packet
         self._deferred: DeferredChanges | None = None
-        self._change_sizes: list[int] = []
+        self._changes: list[tuple[Change, int]] = []  # unconfirmed, with their sizes
+        self._ahead: LookAhead | None = None
         self._change_bytes = self._change_kind = self._held_pings = 0
         self._is_holding = False
         self._keeps_connect = self._is_will_discarded = self._is_shedding = self._ends_acknowledged = False
@@ -109,7 +113,7 @@ class OrderedServerConnection(ServerConnection):
     @property
     def has_backlog(self) -> bool:
         """Whether a packet, or the end of the connection, is waiting."""
-        return (self._backlog or self._repeated or self._ending) is not None
+        return (self._backlog or self._repeated or self._ahead or self._ending) is not None
 
     @property
     def has_pending_input(self) -> bool:
@@ -130,12 +134,22 @@ class OrderedServerConnection(ServerConnection):
     @property
     def unanswered(self) -> int:
         """How many of the client's packets are in progress, or wait for those."""
-        return self.unfinished + len(self._change_sizes) + len(self._backlog or ())
+        return self.unfinished + self._changes_in_turn + len(self._backlog or ())
+
+    @property
+    def is_answer_early(self) -> bool:
+        """Whether the next SUBACK or UNSUBACK would wait for earlier publishes, so that messages could pass it."""
+        return self._ahead is not None and self._ahead.unconfirmed > 0 and not self._changes_in_turn
+
+    @property
+    def _changes_in_turn(self) -> int:
+        """The unconfirmed changes that precede the whole backlog."""
+        return len(self._changes) - (self._ahead.unconfirmed if self._ahead else 0)
 
     @property
     def has_unconfirmed_changes(self) -> bool:
         """Whether the application has yet to confirm a SUBSCRIBE or UNSUBSCRIBE."""
-        return bool(self._change_sizes)
+        return bool(self._changes)
 
     @property
     def has_deferred_changes(self) -> bool:
@@ -174,28 +188,39 @@ class OrderedServerConnection(ServerConnection):
         """Whether ``resume`` would make progress."""
         if self._state is not State.CONNECTED:
             return False
+        if self._are_answers_next:
+            return publishes_durable
         if self._repeated is not None:
             return not self._is_unanswered(self._repeated.packet_id)
-        if not self._backlog:
-            is_settled = publishes_durable or not self._ends_acknowledged
-            return (
-                self._ending is not None
-                and is_settled
-                and (self._deferred is not None or not self._change_sizes)
-            )
-        if self._is_holding:
+        if self._backlog:
+            return not self._is_holding and self._can_process(*self._backlog[0], publishes_durable)
+        is_settled = publishes_durable or not self._ends_acknowledged
+        return self._ending is not None and is_settled and (self._deferred is not None or not self._changes)
+
+    @property
+    def _are_answers_next(self) -> bool:
+        """Whether answers of early changes must be sent before the backlog moves on."""
+        if (ahead := self._ahead) is None or not ahead.unsent:
             return False
+        if not self._backlog or self._repeated or self._is_holding or not ahead.packets_left:
+            return True
+        first, body = self._backlog[0]
+        return bool(_CHANGES >> (first >> 4) & 1) and not (body is BEGUN and ahead.confirmed)
+
+    def _can_process(self, first: int, body: bytes, publishes_durable: bool) -> bool:
         if self._deferred is not None:
-            return not self._deferred.blocks(self._backlog[0][0])
-        kind = self._backlog[0][0] >> 4
+            return not self._deferred.blocks(first)
+        if self._ahead is not None and body is BEGUN:
+            return publishes_durable or bool(self._ahead.confirmed)
+        kind = first >> 4
         if _CHANGES >> kind & 1:
             return (
                 publishes_durable
-                and (kind == self._change_kind or not self._change_sizes)
-                and len(self._change_sizes) < _MAX_CHANGES
+                and (kind == self._change_kind or not self._changes)
+                and len(self._changes) < _MAX_CHANGES
                 and self._change_bytes <= self.limits.maximum_held_bytes
             )
-        return kind == PacketType.PUBREL or not self._change_sizes
+        return kind == PacketType.PUBREL or not self._changes_in_turn
 
     def resume(self) -> int:
         """Process the first waiting packet. Handle ``events_received`` before asking ``can_resume`` again.
@@ -205,6 +230,9 @@ class OrderedServerConnection(ServerConnection):
         """
         decoded = 0
         self._is_shedding = False
+        if self._ahead is not None and self._are_answers_next:
+            self._send_answers(self._ahead.take_unsent())
+            return decoded
         repeated, self._repeated = self._repeated, None
         try:
             if isinstance(repeated, Publish):
@@ -217,6 +245,7 @@ class OrderedServerConnection(ServerConnection):
                 self.answer_pings()
                 self._ending()
         except RemoteProtocolError as error:
+            self._end_look_ahead()
             self._discard_backlog()
             self._fail(error)
         self._backlog = self._backlog or None
@@ -232,6 +261,7 @@ class OrderedServerConnection(ServerConnection):
 
     def defer_changes(self, *, holds_qos2: bool = False) -> None:
         """Let later packets pass SUBSCRIBE and UNSUBSCRIBE. With ``holds_qos2``, QoS 2 and what follows it wait."""
+        self._end_look_ahead()
         if self._deferred is None:
             self._deferred, self._decoding = DeferredChanges(self.limits.maximum_held_bytes), None
         self._deferred.holds_qos2 = holds_qos2
@@ -285,19 +315,38 @@ class OrderedServerConnection(ServerConnection):
         self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
     ) -> None:
         """Send SUBACK. Then ask ``can_resume``."""
-        super().confirm_subscribe(packet_id, reasons, properties)
-        self._change_confirmed()
+        self._change_confirmed(SubAck(packet_id, tuple(reasons), properties))
 
     def confirm_unsubscribe(
         self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
     ) -> None:
         """Send UNSUBACK. Then ask ``can_resume``."""
-        super().confirm_unsubscribe(packet_id, reasons, properties)
-        self._change_confirmed()
+        self._change_confirmed(UnsubAck(packet_id, tuple(reasons), properties))
 
-    def _change_confirmed(self) -> None:
-        self._change_bytes -= self._change_sizes.pop(0)
+    def confirm_publish(
+        self, packet_id: int, reason: int = ReasonCode.SUCCESS, reason_string: str | None = None
+    ) -> None:
+        """Send PUBACK or PUBREC, after the answers to earlier packets."""
+        if self._ahead is not None:
+            self._send_answers(self._ahead.take_unsent(before=packet_id))
+        super().confirm_publish(packet_id, reason, reason_string)
+
+    def _change_confirmed(self, answer: Answer) -> None:
+        is_early = self.is_answer_early
+        self._change_bytes -= self._changes.pop(0)[1]
         self._is_shedding = False
+        if self._ahead is not None and is_early:
+            self._ahead.unconfirmed -= 1
+            self._ahead.confirmed.append(answer)
+        else:
+            self._send_answers([answer])
+
+    def _send_answers(self, answers: Iterable[Answer]) -> None:
+        for answer in answers:
+            if self._state is not State.CLOSED:
+                self._send(answer)
+        if self._ahead is not None and self._ahead.is_over:
+            self._ahead = None
         self._update_receivable()
 
     def _enter(self, state: State) -> None:
@@ -307,8 +356,8 @@ class OrderedServerConnection(ServerConnection):
     def _update_receivable(self) -> None:
         """Divert packets that may have to wait to ``_on_unexpected``, at no cost to the others."""
         if self._state is State.CONNECTED:
-            may_wait = self._change_sizes if self._deferred is None else self._deferred.holds_qos2
-            is_blocked = self._backlog or self._repeated or may_wait or self._is_holding
+            may_wait = self._changes if self._deferred is None else self._deferred.holds_qos2
+            is_blocked = self._backlog or self._repeated or self._ahead or may_wait or self._is_holding
             self._receivable = _ALL & ~(_ORDERED if is_blocked else _CHANGES)
 
     def _on_unexpected(self, first: int, body: bytes) -> None:
@@ -337,26 +386,63 @@ class OrderedServerConnection(ServerConnection):
 
     def _process(self, backlog: deque[tuple[int, bytes]]) -> int:
         first, body = backlog[0]
-        kind, decoded = first >> 4, 0
-        if _CHANGES >> kind & 1 and self._deferred is not None:
-            self._deferred.add(backlog.popleft(), len(body) + _OVERHEAD)
-            self._backlog_bytes -= len(body) + _OVERHEAD
-            return decoded
-        if _CHANGES >> kind & 1:
-            decoded = min(len(body), STEP_BYTES)
-            self._decoding = self._decoding or read_in_steps(first, body, self._version)
-            if (packet := next(self._decoding)) is None:
-                return decoded
-            self._decoding = None
-            self._change_kind = kind
-            self._change_sizes.append(len(body))
-            self._change_bytes += len(body)
+        if self._ahead is not None and body is BEGUN:
+            self._pop(backlog)
+            self._reach_placeholder(self._ahead)
+        elif not _CHANGES >> (first >> 4) & 1:
+            packet = READERS[first >> 4](*self._pop(backlog), self._version)
+            self._dispatch[first >> 4](self, packet)
+            if self._ahead and self._ahead.unsent and isinstance(packet, Publish) and not self._repeated:
+                self._ahead.unsent.append(packet.packet_id)
+        elif self._deferred is not None:
+            self._deferred.add(self._pop(backlog), len(body) + _OVERHEAD)
         else:
-            packet = READERS[kind](first, body, self._version)
-        backlog.popleft()
-        self._backlog_bytes -= len(body) + _OVERHEAD
-        self._dispatch[kind](self, packet)
-        return decoded
+            self._decoding = self._decoding or read_in_steps(first, body, self._version)
+            if (change := next(self._decoding)) is not None:
+                self._decoding, self._change_kind = None, first >> 4
+                self._begin_change(cast(Change, change), *self._pop(backlog))
+                self._look_ahead(backlog)
+            return min(len(body), STEP_BYTES)
+        return 0
+
+    def _pop(self, backlog: deque[tuple[int, bytes]]) -> tuple[int, bytes]:
+        self._backlog_bytes -= len(backlog[0][1]) + _OVERHEAD
+        if self._ahead is not None:
+            self._ahead.packets_left -= 1
+        return backlog.popleft()
+
+    def _begin_change(self, change: Change, first: int, body: bytes) -> None:
+        self._changes.append((change, len(body)))
+        self._change_bytes += len(body)
+        self._dispatch[first >> 4](self, change)
+
+    def _look_ahead(self, backlog: deque[tuple[int, bytes]]) -> None:
+        if not backlog or backlog[0][0] >> 4 == self._change_kind or self._change_bytes > STEP_BYTES:
+            return
+        unconfirmed = [change for change, _ in self._changes]
+        if found := list(independent_changes(unconfirmed, backlog, self._version, self._aliases or {})):
+            self._ahead = LookAhead(len(found), min(len(backlog), MOST_PACKETS))
+            self._change_kind = 0  # of both kinds, so any further change waits for them
+        for position, change in found:
+            first, body = backlog[position]
+            backlog[position] = first, BEGUN
+            self._backlog_bytes -= len(body)
+            self._begin_change(change, first, body)
+
+    def _reach_placeholder(self, ahead: LookAhead) -> None:
+        if ahead.confirmed:
+            ahead.unsent.append(ahead.confirmed.popleft())
+        else:  # all before it is durable, so it is an ordinary change now
+            ahead.unconfirmed -= 1
+            self._ahead = None if ahead.is_over else ahead
+
+    def _end_look_ahead(self) -> None:
+        """Answer early changes without waiting for their turn, which may never come."""
+        ahead, self._ahead = self._ahead, None
+        if ahead is not None:
+            self._backlog = deque(frame for frame in self._backlog or () if frame[1] is not BEGUN) or None
+            self._backlog_bytes -= (ahead.unconfirmed + len(ahead.confirmed)) * _OVERHEAD
+            self._send_answers([*ahead.take_unsent(), *ahead.confirmed])
 
     def _is_unanswered(self, packet_id: int) -> bool:
         return self._inbound.get(packet_id) not in (None, Inbound.QOS_2_CONFIRMED)
@@ -409,7 +495,7 @@ class OrderedServerConnection(ServerConnection):
         super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
 
     def _discard_backlog(self) -> None:
-        self._backlog = self._decoding = self._repeated = self._ending = None
+        self._backlog = self._ahead = self._decoding = self._repeated = self._ending = None
         self._backlog_bytes = 0
 
     _handlers: ClassVar[dict[int, Handler]] = {

@@ -67,6 +67,7 @@ class Connection(ClientState, asyncio.Protocol):
         "_budget",
         "_dirty",
         "_drain_timer",
+        "_early_answer",
         "_handler",
         "_has_eof",
         "_has_left",
@@ -138,6 +139,7 @@ class Connection(ClientState, asyncio.Protocol):
         self._budget = budget
         self._unsent: UnsentFrames | None = None
         self._initial: InitialMessages | None = None
+        self._early_answer: Callable[[], None] | None = None
         self._is_held_back = False
         self._has_left = False
         self._lingers = False
@@ -347,6 +349,9 @@ class Connection(ClientState, asyncio.Protocol):
         """Send the core's output, and schedule packets that were waiting for it."""
         self._dirty = False
         core, transport = self.core, self._transport
+        if self._early_answer is not None and not core.is_answer_early:
+            answer, self._early_answer = self._early_answer, None
+            answer()
         if self._initial is not None:
             if not self._initial.update():
                 self._initial = None
@@ -493,8 +498,14 @@ class Connection(ClientState, asyncio.Protocol):
         """Whether some of those are still unsent."""
         return self._initial is not None
 
-    def postpone_answer(self, answer: Callable[[], None]) -> bool:
-        """Whether a SUBACK or UNSUBACK must wait for such messages. If so, `answer` is called when it need not."""
+    def postpone_answer(self, answer: Callable[[], None], *, has_messages: bool = False) -> bool:
+        """Whether a SUBACK or UNSUBACK must wait for such messages, or for its turn before it brings its own.
+
+        If so, `answer` is called when it need not.
+        """
+        if has_messages and self.core.is_answer_early:
+            self._early_answer = answer
+            return True
         if (
             self._initial is None
             or not self.core.has_unconfirmed_changes
@@ -644,7 +655,7 @@ class Connection(ClientState, asyncio.Protocol):
         if self._initial is not None:
             self._initial.close()
         self.forget_old_history()
-        self._initial = self.feed = None
+        self._initial = self._early_answer = self.feed = None
         self._cancel_stall_timer()
         if self._drain_timer is not None:
             self._drain_timer.cancel()

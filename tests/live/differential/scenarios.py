@@ -70,6 +70,22 @@ class _Scenario:
             yield self.connect(kind, self.ping(), leave_at=PubAck)
             yield self.connect(kind)
 
+    def pipelined_calls(self):
+        """Changes that begin early get the publishes after them and retained values, but no publish before them."""
+        for kind in KINDS:
+            tree, packets = f"{self.namespace}/calls/{kind}", []
+            yield self.publish(((f"{tree}/state/{n}", b"on") for n in range(3)), retain=True)
+            for n in range(120):
+                if self.random.random() < 0.05:
+                    packets.append(Publish(f"{tree}/reply/{n}", b"too early"))
+                filters = [f"{tree}/reply/{n}", *[f"{tree}/state/{n // 40}"] * (n % 40 == 20)]
+                packets += [
+                    Subscribe(3 * n + 1, tuple(Subscription(one, 1) for one in filters)),
+                    Publish(f"{tree}/reply/{n}" if n % 3 else f"{tree}/request", b"%d" % n),
+                    Unsubscribe(3 * n + 2, (f"{tree}/reply/{3 * (n // 3) - 30}",)),
+                ]
+            yield self.connect(kind, *packets)
+
     def pausing_readers(self):
         """More QoS 0 than the sockets hold waits for subscribers that do not read."""
         topic = f"{self.namespace}/camera"
@@ -111,6 +127,7 @@ class _Scenario:
 SCENARIOS = (
     "large_retained_tree",
     "leaving_at_the_first_acknowledgement",
+    "pipelined_calls",
     "pausing_readers",
     "devices_leaving_a_share",
     "applications_leaving_a_share",

@@ -235,7 +235,8 @@ class RetainedDelivery:
             pending, reading = queue[0], queue[0].reading
             if reading is not None and reading.snapshot is None:
                 return
-            if connection.postpone_answer(partial(self._advance, connection)):
+            has_messages = reading is not None and (not reading.is_done or bool(reading.queued_end))
+            if connection.postpone_answer(partial(self._advance, connection), has_messages=has_messages):
                 return
             _pop_first(self._reading, connection)
             if pending.acknowledge is not None:

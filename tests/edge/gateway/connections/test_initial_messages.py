@@ -54,7 +54,8 @@ class Gateway(Setting):
         self.delivery.durable(pending, [0], lambda: connection.core.confirm_subscribe(packet_id, [0]))
 
     def _unsubscribe(self, connection, event):
-        connection.core.confirm_unsubscribe(event.packet.packet_id, [0])
+        pending, packet_id = self.delivery.begin(connection), event.packet.packet_id
+        self.delivery.durable(pending, [0], lambda: connection.core.confirm_unsubscribe(packet_id, [0]))
 
     def _publish(self, connection, packet):
         self.published.append(packet)

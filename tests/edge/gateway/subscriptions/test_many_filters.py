@@ -55,7 +55,7 @@ class FakeGateway:
         self.client = client = FakeClient(is_persistent=kind != "clean")
         client.permissions, client.is_persistent, client.handle.client_type = None, kind != "clean", kind
         client.feed, client.send_first = None, lambda _: None
-        client.postpone_answer = lambda _: False
+        client.postpone_answer = lambda *_, **__: False
         self.acks, self.events, self.in_flight, self.lookups = [], [], [], []
         client.core.confirm_subscribe = client.core.confirm_unsubscribe = lambda *ack: self.acks.append(ack)
         self.stored, self.ended = set(), []

@@ -24,7 +24,7 @@ class Client(FakeConnection):
     def send_first(self, progress):
         """It sends no packet that would wait."""
 
-    def postpone_answer(self, _answer):
+    def postpone_answer(self, _answer, **_):
         return False
 
     def taken(self):
