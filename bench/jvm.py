@@ -1,4 +1,4 @@
-"""Measures a JVM's heap, its metaspace and its resident memory over time."""
+"""Measures a JVM's heap, its metaspace and its resident memory over time, and counts a Kafka broker's requests."""
 
 from __future__ import annotations
 
@@ -6,15 +6,41 @@ import re
 import shutil
 import subprocess
 import threading
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
 
 import psutil
+
+from admin.stack.java import find_java
 
 _GENERATION = re.compile(r"^ *(?:def new|tenured) generation .*? used (\d+)K", re.M)
 """The output format of the serial collector, which the router uses."""
 _CLASS = re.compile(r"^ *\d+: +\d+ +(\d+) +(\S+)", re.M)
 _SECONDS_TO_ANSWER = 120.0
 """A heap of gigabytes takes seconds to collect."""
+_COUNTED_TWICE = ("FetchConsumer", "FetchFollower", "AddPartitionsToTxnVerification")
+
+
+@contextmanager
+def kafka_requests(pid: int) -> Iterator[Callable[[], Counter[str]]]:
+    """Yields a function that reads how many requests of each kind a broker has served. It needs a JDK."""
+    command = [find_java(), str(Path(__file__).with_name("KafkaRequests.java")), str(pid)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
+
+        def read() -> Counter[str]:
+            print(file=reader.stdin, flush=True)
+            counts = Counter[str]()
+            for meter in reader.stdout.readline().split() if reader.stdout else ():
+                kind, _, count = meter.partition("=")
+                counts[kind] += 0 if kind in _COUNTED_TWICE else int(count)
+            if not counts:
+                raise RuntimeError("cannot read Kafka's counters: install a JDK, not only a JRE")
+            return counts
+
+        read()
+        yield read
 
 
 def live_heap_bytes(pid: int) -> int | None:

@@ -14,6 +14,7 @@ from bench.benches.backlog import measure_backlog
 from bench.benches.backup import measure_backup
 from bench.benches.connections import measure_connections
 from bench.benches.delivered import measure_delivered, measure_delivered_edges, measure_delivered_fan_in
+from bench.benches.delivered_everyday import measure_delivered_everyday
 from bench.benches.disk import measure_disk
 from bench.benches.distant_kafka import measure_distant_kafka
 from bench.benches.edge_start import measure_edge_start
@@ -61,6 +62,7 @@ ON_DELIVERY_STACK: dict[str, Callable[[Environment], Result]] = {
 
 BENCHES: dict[str, Callable[[Environment], Result]] = {
     **ON_DELIVERY_STACK,
+    "delivered-everyday": measure_delivered_everyday,
     "distant-kafka": measure_distant_kafka,
     "reconnect": measure_reconnect,
     "fleet": measure_fleet,

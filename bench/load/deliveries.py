@@ -6,6 +6,7 @@ import asyncio
 import os
 import struct
 import time
+from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -31,6 +32,8 @@ _ANSWERS = {PacketType.PUBREC: b"\x62\x02", PacketType.PUBREL: b"\x70\x02"}
 _PUBLISH_ANSWERS = {1: b"\x40\x02", 2: b"\x50\x02"}
 
 Item = TypeVar("Item")
+Requests = Callable[[], Counter[str]]
+"""Reads Kafka's request counters."""
 
 
 @dataclass(frozen=True)
@@ -103,6 +106,13 @@ class Client(asyncio.Protocol):
         """Send DISCONNECT and close."""
         self.transport.write(DISCONNECT_BYTES)
         self.transport.close()
+
+
+async def connect(host: str, port: int, client_id: str, clean: bool = True) -> Client:
+    """A client that has its CONNACK."""
+    _, client = await asyncio.get_running_loop().create_connection(Client, host, port)
+    await client.request(connect_bytes(client_id, clean), 0)
+    return client
 
 
 class Publisher:
@@ -182,32 +192,29 @@ class Traffic:
         return completed
 
 
-async def measure(load: DeliveriesLoad) -> Measured:
+async def measure(load: DeliveriesLoad, requests: Requests = Counter) -> Measured:
     """Warm up, measure, wait for the last messages, and remove the sessions."""
     async with connected(load) as traffic:
-        return await observe(traffic, load)
+        return await observe(traffic, load, requests)
 
 
 @asynccontextmanager
 async def connected(load: DeliveriesLoad) -> AsyncIterator[Traffic]:
     """Connect and subscribe the clients, and remove their sessions after the block."""
     allow_files(2 * load.publishers + 100)
-    name = f"e2e{os.getpid()}"
+    name = f"e2e{os.urandom(3).hex()}"
     filters = _filters(load, name)
     is_clean = load.pattern != "persistent"
 
-    async def connect(port: int, client_id: str, clean: bool) -> Client:
-        _, client = await asyncio.get_running_loop().create_connection(Client, load.host, port)
-        await client.request(connect_bytes(client_id, clean), 0)
-        return client
-
     async def subscriber(client_id: str) -> Client:
-        client = await connect(load.subscribe_port, client_id, is_clean and load.pattern != "fan-in")
+        client = await connect(
+            load.host, load.subscribe_port, client_id, is_clean and load.pattern != "fan-in"
+        )
         await client.request(subscribe_bytes(filters[client_id], load.qos), load.qos)
         return client
 
     async def publisher(number: int) -> Publisher:
-        client = await connect(load.publish_port, f"to{name}n{number}", is_clean)
+        client = await connect(load.host, load.publish_port, f"to{name}n{number}", is_clean)
         return Publisher(client, number, f"{load.tree or name}/{number}", load)
 
     subscribers = await _gather(map(subscriber, filters))
@@ -233,18 +240,27 @@ def _filters(load: DeliveriesLoad, name: str) -> dict[str, str]:
     return {f"{name}n{number}": f"{tree}/{number}" for number in range(load.publishers)}
 
 
-async def observe(traffic: Traffic, load: DeliveriesLoad) -> Measured:
+async def observe(traffic: Traffic, load: DeliveriesLoad, requests: Requests = Counter) -> Measured:
     """Warm up, measure, and wait for the last messages."""
     await traffic.run(load.warm_up)
+    requests_before = await asyncio.to_thread(requests)
     before = {name: tree_cpu_seconds(pid) for name, pid in load.processes.items()}
     traffic.latencies.clear()
     began_at = time.perf_counter()
     await traffic.run(load.seconds)
     messages, seconds = len(traffic.latencies), time.perf_counter() - began_at
     cpu = {name: tree_cpu_seconds(pid) - before[name] for name, pid in load.processes.items()}
+    served = await asyncio.to_thread(requests) - requests_before
     await traffic.drain()
     latencies = {f"p{percent}": percentile(traffic.latencies, percent) for percent in (50, 99)}
-    return {"messages": messages, "seconds": seconds, "missing": traffic.missing, "cpu": cpu, **latencies}
+    return {
+        "messages": messages,
+        "seconds": seconds,
+        "missing": traffic.missing,
+        "cpu": cpu,
+        "requests": dict(served),
+        **latencies,
+    }
 
 
 async def _gather(steps: Iterable[Awaitable[Item]]) -> list[Item]:
