@@ -239,6 +239,15 @@ class ExchangeReleased:
 
 
 @dataclass(frozen=True, slots=True)
+class ExchangesChanged:
+    """In format 2, this stands for the three events above, for any number of packet ids."""
+
+    connection: str
+    confirmed: tuple[int, ...] = ()
+    released: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class ApplicationProgress:
     """An APPLICATION's position in its Kafka topic."""
 
@@ -358,6 +367,7 @@ SessionEvent = (
     | ExchangeBegun
     | ExchangeConfirmed
     | ExchangeReleased
+    | ExchangesChanged
     | ApplicationProgress
     | SharesDeclined
     | QueuedLate
@@ -375,6 +385,7 @@ _NAMES: dict[type, str] = {
     ExchangeBegun: "q2_begun",
     ExchangeConfirmed: "q2_confirmed",
     ExchangeReleased: "q2_released",
+    ExchangesChanged: "q2_changed",
     ApplicationProgress: "progress",
     SharesDeclined: "declined",
     QueuedLate: "queued_late",

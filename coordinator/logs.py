@@ -10,7 +10,7 @@ from functools import partial
 
 from contracts import subscription_record
 from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.link.port import BEST_EFFORT, Done, Log, Result
+from contracts.link.port import BEST_EFFORT, Done, Log, Result, call_each
 from contracts.ordering import BY_RECORD_KEY
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.appender import Appender
@@ -78,13 +78,8 @@ class Logs:
         waiting, self._acknowledgements = self._acknowledgements, []
         topic = self._topics[Log.ACKNOWLEDGEMENTS]
         for (key, value, headers), indexes in self._lists.merge([record for record, _ in waiting]):
-            done = partial(_call_each, [waiting[index][1] for index in indexes])
+            done = partial(call_each, [waiting[index][1] for index in indexes])
             self._appender.enqueue(topic, value, key, list(headers), partial(report, done), BY_RECORD_KEY)
-
-
-def _call_each(callbacks: Sequence[Done | None], result: Result) -> None:
-    for done in filter(None, callbacks):
-        done(result)
 
 
 def report(done: Done | None, error: KafkaError | None, message: Message) -> None:

@@ -4,9 +4,9 @@ librdkafka reports deliveries only when polled, and a polling thread would take 
 So the loop polls: every millisecond while a report is due, and never otherwise.
 
 librdkafka adds no request to a partition with five records in flight. If it has more for that partition, its thread
-spins until Kafka answers. So the producer lingers, and the records of one loop iteration share a request. Under light
-load, the loop ends the linger by flushing for a millisecond. On a long link that is not enough: there, the records for
-an edge's uplink wait here until the producer can send them.
+spins until Kafka answers. So the producer lingers, and the records of one loop iteration share a request. The loop then
+ends the linger by flushing for a millisecond: pacing is left to the callers (`batching`). On a long link that is not
+enough: there, the records for an edge's uplink wait here until the producer can send them.
 """
 
 from __future__ import annotations
@@ -35,7 +35,6 @@ Durable = Callable[[KafkaError | None, Message], None]
 
 _TICK = 0.001  # seconds between polls; an acknowledgement waits half of it on average
 _LINGER_MS = 3  # the loop appends several hundred records in this time
-_LIGHT_LOAD = 100  # pending records; with fewer, lingering would limit a publisher that waits for its window
 _BLOCKING = 5  # records in flight, after which librdkafka sends no more to their partition
 _LONG_LINK = 0.01  # seconds of a round trip; the linger covers much of a shorter one
 _MOST_GATHERED = 1_000  # records; handing more to the producer at once would delay the loop
@@ -206,7 +205,7 @@ class Appender:
     def _tick(self) -> None:
         is_new, self._has_new_records = self._has_new_records, False
         if self.failure is None:
-            self._serve_reports(flush=is_new and self.pending < _LIGHT_LOAD)
+            self._serve_reports(flush=is_new)
         if (
             self.failure is None
             and self.stalled_for > _SAMPLE

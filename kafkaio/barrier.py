@@ -6,9 +6,10 @@ an open transaction; the barrier then waits for that transaction to end.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
+from kafkaio.batching import Batcher
 from kafkaio.end_offsets import EndOffsets, Ends
 from kafkaio.tail import LogTail
 from sluicemq.kafka.connection import Kafka
@@ -20,9 +21,18 @@ class LogBarrier(Generic[Item]):
     """Holds items until the tail reaches end offsets that were read after they arrived; releases them in order."""
 
     def __init__(
-        self, kafka: Kafka, topic: str, partitions: int, tail: LogTail, release: Callable[[list[Item]], None]
+        self,
+        kafka: Kafka,
+        topic: str,
+        partitions: int,
+        tail: LogTail,
+        release: Callable[[list[Item]], None],
+        *,
+        pause: float = 0.0,
     ) -> None:
-        """Create and use it in the event loop, which also calls `release`."""
+        """Create and use it in the event loop, which also calls `release`. `pause` is the `Pacer`'s."""
+        self._pause = pause
+        self._batcher = Batcher(self._ask)
         self._partitions = [(topic, number) for number in range(partitions)]
         self._tail = tail
         self._release = release
@@ -30,18 +40,20 @@ class LogBarrier(Generic[Item]):
         self._asking = False
         self._ends = EndOffsets(kafka)
 
-    def enter(self, item: Item) -> None:
+    def enter(self, item: Item, sender: Hashable = None, pauses: int = 1) -> None:
         """Hold an item; it is released with all others that arrived since the last query began."""
         self._next.append(item)
-        if not self._asking:
-            self._ask()
+        self._batcher.add(sender, pauses)
 
     def stop(self) -> None:
         """Stop asking. Held items may never be released."""
         self._ends.stop()
 
     def _ask(self) -> None:
+        if self._asking or not self._batcher.is_due:
+            return
         self._asking = True
+        self._batcher.begin_now(self._pause)
         self._held, self._next = self._next, []
         self._ends.get(self._partitions, self._answered)
 
@@ -51,5 +63,4 @@ class LogBarrier(Generic[Item]):
     def _reached(self) -> None:
         held, self._asking = self._held, False
         self._release(held)
-        if self._next and not self._asking:
-            self._ask()
+        self._ask()

@@ -1,46 +1,95 @@
-"""Batches appends to Kafka under load, without delaying a single one."""
+"""When work for Kafka begins. A request costs about the same for one record as for a hundred.
+
+* Work that a client waits for begins at once. Only while many clients take turns do their batches keep a distance.
+* A client that was served a moment ago is probably waiting for each answer, so it is never delayed.
+* Work that nobody waits for has a deadline instead.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import deque
-from collections.abc import Callable
-from typing import Generic, TypeVar
+from collections.abc import Callable, Hashable
 
-Item = TypeVar("Item")
+from typing_extensions import override
+
+UNHURRIED = 0.25
+"""Seconds for which work that nobody waits for is collected."""
+EXCHANGE_PAUSES = 3
+"""For the steps of a persistent QoS 2 exchange. A batch of them costs about three times the requests of QoS 1."""
+_LATEST, _CROWD = 8, 6  # senders that are remembered across batches, and how many different ones are "many"
 
 
-class Batcher(Generic[Item]):
-    """An item that follows a pause is flushed at once; later ones wait for the next batch."""
+class Pacer:
+    """The rule, without a clock. Call `add` or `due_by` for each piece of work, and `begin` for each batch."""
 
-    def __init__(self, append: Callable[[], None], pause: float, longest: float | None = None) -> None:
-        """Create it in the event loop.
+    def __init__(self) -> None:
+        self.due_at = math.inf
+        """When the next batch should begin."""
+        self.is_crowded = False
+        """Whether the latest batches had many senders."""
+        self._began_at = self._pause = 0.0
+        self._senders: set[Hashable] = set()
+        self._latest: deque[Hashable] = deque(maxlen=_LATEST)
+        self._just_served: set[Hashable] = set()
 
-        Args:
-            append: Called when a batch is due. It calls `begin_round` and takes from `items`.
-            pause: Seconds between batches.
-            longest: If given, the pause grows with the size of the last batch, up to this many seconds.
-        """
-        self.items: deque[Item] = deque()
-        """The waiting items, oldest first."""
-        self._append = append
-        self._least, self._longest = pause, pause if longest is None else longest
-        self._pause = pause
-        self._begun_at = 0.0
+    def add(self, sender: Hashable = None, pauses: int = 1) -> None:
+        """Note work that a client waits for. Without a sender, it always waits for the end of its pauses."""
+        if sender not in self._senders:
+            self._senders.add(sender)
+            waits = sender is None or (self.is_crowded and sender not in self._just_served)
+            self.due_by(self._began_at + pauses * self._pause if waits else 0.0)
+
+    def due_by(self, at: float) -> None:
+        """Note work that must begin by then."""
+        self.due_at = min(self.due_at, at)
+
+    def begin(self, now: float, pause: float) -> None:
+        """A batch takes all the work so far. The next may be held for `pause` seconds."""
+        self._latest.extend(self._senders)
+        self._just_served, self._senders = self._senders.union(self._latest), set()
+        self.is_crowded = len(self._just_served) >= _CROWD
+        self.due_at = math.inf
+        self._began_at, self._pause = now, pause
+
+
+class Batcher(Pacer):
+    """A pacer with a timer, for the event loop. The work of one iteration always shares a batch."""
+
+    def __init__(self, on_due: Callable[[], None]) -> None:
+        """`on_due` calls `begin_now`. If it cannot begin yet, `is_due` stays true until its owner does."""
+        super().__init__()
+        self.is_due = False
+        self._on_due = on_due
         self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.Handle | None = None
 
-    def add(self, item: Item) -> None:
-        """Queue an item, and flush if a batch is due."""
-        self.items.append(item)
-        if len(self.items) > 1:
-            return  # the first item has scheduled the batch
-        since = self._loop.time() - self._begun_at
-        if since >= self._pause:
-            self._append()
+    def due_within(self, seconds: float) -> None:
+        """Note work that can wait this long."""
+        self.due_by(self._loop.time() + seconds)
+
+    @override
+    def due_by(self, at: float) -> None:
+        if at >= self.due_at or self.is_due:
+            return
+        self._cancel()
+        if at <= self._loop.time():
+            self.due_at, self._timer = 0.0, self._loop.call_soon(self._fire)
         else:
-            self._loop.call_later(self._pause - since, self._append)
+            self.due_at, self._timer = at, self._loop.call_at(at, self._fire)
 
-    def begin_round(self) -> None:
-        """Note that a batch begins now."""
-        self._begun_at = self._loop.time()
-        self._pause = min(self._longest, self._least * max(1, len(self.items)))
+    def begin_now(self, pause: float = 0.0) -> None:
+        """See `Pacer.begin`."""
+        self._cancel()
+        self.is_due = False
+        self.begin(self._loop.time(), pause)
+
+    def _fire(self) -> None:
+        self.is_due = True
+        self._on_due()
+
+    def _cancel(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None

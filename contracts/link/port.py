@@ -98,12 +98,22 @@ class InboundMessage:
         """Called once, when the publisher may be answered."""
 
 
+def call_each(callbacks: Sequence[Done | None], result: Result) -> None:
+    """Report the result of a record to all writes that were merged into it."""
+    for done in filter(None, callbacks):
+        done(result)
+
+
 class Link(Protocol):
     """An edge's only way to cluster-wide state."""
 
     @property
     def is_remote(self) -> bool:
         """Whether the coordinator is another process. The edge then holds a lease, and its writes can be fenced."""
+
+    @property
+    def allows_format_2(self) -> bool:
+        """Whether all components are known to read such records. A remote edge is not told."""
 
     @property
     def pending(self) -> int:

@@ -57,6 +57,7 @@ class Forwarder:
         self._store, self._outlets, self._appender = store, outlets, context.appender
         self._recent_bytes = recent_records.MAX_BYTES // context.partitions[self._topic]
         self._budget = QueueBudget(context.config.delivery_buffer_bytes // 4)  # an edge has the rest
+        self._pause = context.config.batch_delay
         self._loop = asyncio.get_running_loop()
         self._ranges = OffsetRangeReader(context.kafka, self._topic)
         self._reader = LogReader(
@@ -65,6 +66,8 @@ class Forwarder:
         self._owned: dict[int, _Owned] = {}
         self._listeners: list[Callable[[int], None]] = []
         self._tick_at = 0.0
+        self.rebalanced_at = self._loop.time()
+        """When partitions last began to move between forwarders."""
 
     def on_assigned(self, listener: Callable[[int], None]) -> None:
         """Call back with each partition that this forwarder takes over."""
@@ -73,6 +76,10 @@ class Forwarder:
     def partition(self, number: int) -> ForwardedPartition | None:
         """A partition, if it is forwarded here."""
         return owned.partition if (owned := self._owned.get(number)) else None
+
+    def rebalanced(self) -> None:
+        """The forwarders' group has changed."""
+        self.rebalanced_at = self._loop.time()
 
     def start(self) -> None:
         """Start the reader."""
@@ -108,7 +115,7 @@ class Forwarder:
 
         cursor = PersistedLogCursor(number, tenure.start, self._counters, self._recent_bytes)
         partition = ForwardedPartition(
-            cursor, self._store, self._ranges, self._outlets, tenure.end, append, self._budget
+            cursor, self._store, self._ranges, self._outlets, tenure.end, append, self._budget, self._pause
         )
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
         self._owned[number] = _Owned(tenure, partition, version)

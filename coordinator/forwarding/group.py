@@ -86,6 +86,7 @@ class ForwarderRole(GroupRole[OwnershipTerm]):
 
     def rebalanced(self, *, is_lost: bool) -> None:
         """Stop forwarding while outside the group."""
+        self._loop.call_soon_threadsafe(self._forwarder.rebalanced)
         if is_lost:
             self._loop.call_soon_threadsafe(self._forwarder.apply, {}, {})
 

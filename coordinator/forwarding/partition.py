@@ -22,6 +22,7 @@ from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.recent_records import Broadcast
 from coordinator.forwarding.stream import Stream
 from kafkaio import Message as KafkaMessage
+from kafkaio.batching import Batcher
 from stores.port import Store
 
 log = logging.getLogger(__name__)
@@ -30,7 +31,8 @@ STREAM_TIMEOUT = 30.0
 """Seconds without a heartbeat after which a stream ends. This outlasts a Kafka or coordinator failover."""
 MAX_ATTACHMENTS = 250_000
 """Per stream; more than one process can have connections."""
-_PAUSE_PER_PAGE, _MAX_PAUSE = 0.002, 0.02  # seconds; the pause keeps pages equally full with more nodes (I13)
+_PAUSE_PER_PAGE = 0.002  # seconds; the pause keeps pages equally full with more nodes (I13)
+_RETRY = 0.005  # seconds, while a downlink has no room
 
 
 class ForwardedPartition:
@@ -45,6 +47,7 @@ class ForwardedPartition:
         end: int,
         append: Append,
         budget: QueueBudget,
+        longest_pause: float = 0.0,
     ) -> None:
         """`end` is the partition's end at the takeover; no page reports an earlier position."""
         self.cursor = cursor
@@ -59,8 +62,8 @@ class ForwardedPartition:
         self._overflows = Overflows(cursor.partition, store, ranges, self._clients, append)
         self._loader = BacklogLoader(cursor, store, ranges, self._loaded, self._overflows)
         self._due: set[Stream] = set()
-        self._timer: asyncio.TimerHandle | None = None
-        self._paused_until = 0.0
+        self._batcher = Batcher(self._flush)
+        self._longest_pause = longest_pause
         self._lists = ListQueues()
 
     def close(self) -> None:
@@ -167,6 +170,14 @@ class ForwardedPartition:
             for attachment in list(stream.attachments.values()):
                 self._detach(stream, attachment)
 
+    def _lose_stream(self, stream: Stream) -> None:
+        """A page was not written. Without a reset, the edge would notice only at its next heartbeat."""
+        if self._streams.get((stream.node, stream.incarnation)) is stream:
+            self._close_stream(stream)
+            self._outlets.reset(
+                self.cursor.partition, StreamUpdate(stream.node, stream.incarnation, stream.id, 0)
+            )
+
     def _read(self, attachment: Attachment) -> None:
         (self._pager if attachment.reads_store else self._catch_up).add(attachment)
 
@@ -183,18 +194,21 @@ class ForwardedPartition:
     def _flush_soon(self) -> None:
         if not self._due:
             self._lists.clear()
-        elif self._timer is None and self.cursor.position >= self._takeover_end:
-            self._timer = self._loop.call_at(self._paused_until, self._flush)
+        elif self.cursor.position >= self._takeover_end:
+            self._batcher.add()
 
     def _flush(self) -> None:
         now, sources = self._loop.time(), self.cursor.sources()
         remote = sum(self._outlets.local(stream.node) is None for stream in self._due)
-        self._timer, self._paused_until = None, now + min(remote * _PAUSE_PER_PAGE, _MAX_PAUSE)
+        self._batcher.begin_now(min(remote * _PAUSE_PER_PAGE, self._longest_pause))
         for stream in [stream for stream in self._due if self._outlets.has_room(stream.node)]:
             page = stream.page(self.cursor.position, sources, self._read, now)
-            self._outlets.send(stream, page, partial(self._close_stream, stream))
+            self._outlets.send(stream, page, partial(self._lose_stream, stream))
             if stream.due:
-                self._paused_until = now  # the page was full
+                self._batcher.due_within(0)  # the page was full
             else:
                 self._due.remove(stream)
-        self._flush_soon()
+        if self._due:
+            self._batcher.due_within(_RETRY)
+        else:
+            self._lists.clear()

@@ -19,6 +19,8 @@ from coordinator.services import Answer, Peer, Services
 log = logging.getLogger(__name__)
 
 _HEARTBEAT = 0.5  # seconds; adds to the pause in delivery when a partition moves
+_QUIET_HEARTBEAT = 3.0  # seconds, while neither a request can be lost nor a partition is moving
+_MOVING = 20.0  # seconds after a rebalance in which a partition may still be loading
 
 
 class Relay:
@@ -30,6 +32,7 @@ class Relay:
         """`topic` is `tbmq.client.attachments`; requests for `forwarder`, in this process, skip it."""
         self._topic, self._writer, self._forwarder = topic, writer, forwarder
         self._heartbeats: list[dict[Peer, StreamUpdate]] = [{} for _ in range(topic.partitions)]
+        self._due_at = [0.0] * topic.partitions
         self._timer: asyncio.TimerHandle | None = None
         services.on_query(GetPersistedPartitions, self._describe)
         services.on_request(StreamRequest, self._relay)
@@ -39,9 +42,13 @@ class Relay:
 
     def start(self) -> None:
         """Send heartbeats, now and periodically."""
-        self._timer = asyncio.get_running_loop().call_later(_HEARTBEAT, self.start)
-        for number in range(self._topic.partitions):
-            self.heartbeat(number)
+        loop = asyncio.get_running_loop()
+        self._timer, now = loop.call_later(_HEARTBEAT, self.start), loop.time()
+        may_move = self._forwarder is None or now - self._forwarder.rebalanced_at < _MOVING
+        for number, due_at in enumerate(self._due_at):
+            if may_move or now >= due_at:
+                self._due_at[number] = now + _QUIET_HEARTBEAT
+                self.heartbeat(number)
 
     def stop(self) -> None:
         """Stop sending heartbeats."""
@@ -66,6 +73,7 @@ class Relay:
             return
         position = peer.node, peer.incarnation, request.stream, request.sequence
         self._heartbeats[request.partition][peer] = StreamUpdate(*position)
+        self._due_at[request.partition] = 0.0
         self._send(request.partition, [StreamUpdate(*position, request.commands)])
 
     def _forget(self, peer: Peer) -> None:

@@ -5,14 +5,14 @@ A message's retained record and the events of its QoS 2 exchange are part of the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from contracts import delayed_record, retained_record, session_event
 from contracts.link.port import InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
-from contracts.session_event import ExchangeBegun, ExchangeConfirmed
+from contracts.session_event import ExchangeBegun, ExchangeConfirmed, ExchangesChanged, SessionEvent
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import delayed_bytes
@@ -50,6 +50,7 @@ class BatchPublisher:
     ) -> None:
         self._kafka, self._topics, self._partitioner = context.kafka, context.topics, context.partitioner
         self._routes, self._delaying, self._retained = routes, delaying, retained
+        self._format = context.format
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
 
@@ -121,8 +122,7 @@ class BatchPublisher:
             if one.subscriptions_read:
                 positions[index] = None
             self._produce(transaction, one, partial(located, index) if one.subscriptions_read else report)
-            if one.message.exchange:
-                self._log_exchange(transaction, one, report)
+        self._log_exchanges(transaction, prepared, delivered)
         if positions:
             transaction.flush()
         for index, position in positions.items():
@@ -174,19 +174,29 @@ class BatchPublisher:
         headers = [*headers, retained_record.id_header(*position)]
         transaction.produce(self._topics.retained, payload or None, key, headers, on_delivery=delivered)
 
-    def _log_exchange(
-        self, transaction: Transaction, prepared: Prepared, delivered: OnDelivery | None
+    def _log_exchanges(
+        self, transaction: Transaction, prepared: Sequence[Prepared], delivered: Delivered | None
     ) -> None:
-        """Both events commit with the message, so nobody searches for it and its floor can be 0."""
-        message, key = prepared.message, prepared.message.client_id.encode()
-        if prepared.slot is None:
-            source = self._partitioner.partition(message.topic.encode())
-        else:
-            source = delayed_record.SOURCES + prepared.slot.partition
-        for event in (
-            ExchangeBegun(message.connection_id, message.exchange, source, 0),
-            ExchangeConfirmed(message.connection_id, message.exchange),
-        ):
-            transaction.produce(
-                self._topics.session_requests, session_event.encode(event), key, on_delivery=delivered
-            )
+        by_connection: dict[tuple[str, str], list[int]] = {}
+        for index, (message, *_) in enumerate(prepared):
+            if message.exchange:
+                by_connection.setdefault((message.client_id, message.connection_id), []).append(index)
+        for (client_id, connection_id), indexes in by_connection.items():
+            key, report = client_id.encode(), partial(delivered, indexes[0]) if delivered else None
+            for event in self._exchange_events(connection_id, [prepared[index] for index in indexes]):
+                transaction.produce(
+                    self._topics.session_requests, session_event.encode(event), key, on_delivery=report
+                )
+
+    def _exchange_events(self, connection_id: str, prepared: Sequence[Prepared]) -> Iterator[SessionEvent]:
+        """The events commit with their messages, so nobody searches for those and a floor can be 0."""
+        if self._format.sharing() is not None:
+            yield ExchangesChanged(connection_id, tuple(one.message.exchange for one in prepared))
+            return
+        for one in prepared:
+            if one.slot is None:
+                source = self._partitioner.partition(one.message.topic.encode())
+            else:
+                source = delayed_record.SOURCES + one.slot.partition
+            yield ExchangeBegun(connection_id, one.message.exchange, source, 0)
+            yield ExchangeConfirmed(connection_id, one.message.exchange)

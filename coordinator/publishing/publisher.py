@@ -30,6 +30,7 @@ from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLar
 from coordinator.subscriptions.route_headers import Header
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.barrier import LogBarrier
+from kafkaio.batching import EXCHANGE_PAUSES
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.topics import DELAYED_PREFIX
 
@@ -60,8 +61,6 @@ class Publisher:
         self._records = PublishRecords(context.topics, context.partitioner)
         self._routes, self._retained, self._delaying = routes, retained, delaying
         self._barrier = make_barrier(self._release)
-        self.publish = self._barrier.enter
-        """See `Link.publish`. The edge has validated the topic."""
         self._fenced, self._retained_quota = fenced, retained_quota
         # By connection id: how many messages each producer has, and which ones wait for the appends.
         self._appending: dict[str, int] = {}
@@ -70,6 +69,10 @@ class Publisher:
         self._postponed = PostponedPublishes(routes, self._barrier.enter)
         self._ready: deque[InboundMessage] = deque()
         self._is_waiting = False
+
+    def publish(self, message: InboundMessage) -> None:
+        """See `Link.publish`. The edge has validated the topic."""
+        self._barrier.enter(message, message.connection_id, EXCHANGE_PAUSES if message.exchange else 1)
 
     def stop(self) -> None:
         """Stop the barrier."""

@@ -61,7 +61,12 @@ class PublishingService:
         self._publisher = Publisher(
             context,
             partial(
-                LogBarrier, kafka, topics.subscriptions, partitions[topics.subscriptions], subscriptions.tail
+                LogBarrier,
+                kafka,
+                topics.subscriptions,
+                partitions[topics.subscriptions],
+                subscriptions.tail,
+                pause=context.config.batch_delay,
             ),
             subscriptions.pending,
             retained.writer,

@@ -7,7 +7,7 @@ with the group's offset.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from contracts.command_answer import CommandAnswer
 from contracts.persisted_record import Message
@@ -23,6 +23,10 @@ class Store:
 
     key: bytes
     record: SessionRecord | SessionPart | None
+    can_wait: bool = field(default=False, compare=False)
+    """Whether it only repeats what a durable event says, which the partition's next owner would read again."""
+    is_new: bool = field(default=False, compare=False)
+    """Whether its key is known to have no value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,6 +178,12 @@ Effect = (
 
 
 def without_superseded(effects: Sequence[Effect]) -> list[Effect]:
-    """The effects without those records that a later one in the same transaction replaces."""
-    last = {effect.key: effect for effect in effects if isinstance(effect, Store)}
-    return [effect for effect in effects if not isinstance(effect, Store) or last[effect.key] is effect]
+    """A transaction's effects, without the records that it replaces, and the keys that it creates and deletes."""
+    stores = [effect for effect in effects if isinstance(effect, Store)]
+    first = {store.key: store for store in reversed(stores)}
+    last = {store.key: store for store in stores}
+
+    def is_needed(store: Store) -> bool:
+        return last[store.key] is store and not (store.record is None and first[store.key].is_new)
+
+    return [effect for effect in effects if not isinstance(effect, Store) or is_needed(effect)]

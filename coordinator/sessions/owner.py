@@ -30,6 +30,7 @@ from coordinator.sessions.removal_gate import RemovalGate
 from coordinator.sessions.returns.scheduler import ReturnScheduler
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
+from kafkaio.batching import UNHURRIED, Pacer
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from sluicemq.kafka.errors import KafkaNotReadyError
@@ -40,7 +41,7 @@ log = logging.getLogger(__name__)
 _BUSY = 2  # events in a batch that suggest more to come. A transaction costs the same for one as for 100, …
 _PAUSE = 2.0  # … so the next ones accumulate for this multiple of the last batch's duration …
 _GATHER = 0.05  # … up to this many seconds …
-_MANY, _GATHER_MANY = 10, 0.15  # … or this many, after so many events that they are no single client's
+_MANY, _GATHER_MANY = 10, 0.15  # … or this many, after a batch of this size
 _IDLE = 0.5  # seconds that a poll may wait; only timers and stopping depend on it
 _SOON = 0.1  # the same while a timer or a loss is near
 _READING = 0.02  # and while a share member's queue is being read
@@ -75,6 +76,9 @@ class Owner(GroupRole[OwnedPartition]):
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
         self._removal_gate = RemovalGate(kafka, topics)
         self._has_presence = config.presence
+        self._batch_delay = config.batch_delay
+        self._pacer = Pacer()
+        self._bookkeeping = Pacer()
         self._liveness, self._transactions, self._fences = liveness, transactions, fences
         self._partitions = counts[requests]
         self._wills = QuotaUsage(WILL_BYTES, 0, config.wills_max_bytes)
@@ -130,7 +134,9 @@ class Owner(GroupRole[OwnedPartition]):
         if self._returns.is_busy:
             return _READING
         soon_ms = epoch_ms() + 1_000
-        is_near = any(owned.is_due(soon_ms) or owned.ownership.is_waiting for owned in states)
+        is_near = any(
+            owned.is_due(soon_ms) or owned.ownership.is_waiting or owned.deferred for owned in states
+        )
         return _SOON if is_near or self._liveness.is_anybody_absent else _IDLE
 
     @override
@@ -142,7 +148,23 @@ class Owner(GroupRole[OwnedPartition]):
         self.counts.update(
             {one.number: one.ownership.census for one in partitions}, has_events=bool(batch.records)
         )
-        now_ms, decided_at = epoch_ms(), time.monotonic()
+        decided_at = time.monotonic()
+        awaited = self._decide(batch)
+        decided = self._with_bookkeeping(awaited, partitions)
+        gathered = self._commit(batch, decided, decided_at) if decided else 0.0
+        self._watch(partitions)
+        self._returns.start([owned.ownership.returns for owned in partitions])
+        self.sessions = sum(owned.ownership.census.sessions for owned in partitions)
+        fullest = max((owned.ownership.will_bytes for owned in partitions), default=0)
+        self._wills = replace(self._wills, used=fullest * self._partitions)
+        # Events have also accumulated while presence waited for its barrier.
+        pause = self._pause_after(batch, time.monotonic() - decided_at - gathered, is_awaited=bool(awaited))
+        if pause > gathered:
+            time.sleep(pause - gathered)
+
+    def _decide(self, batch: GroupBatch[OwnedPartition]) -> Decided:
+        """Apply the batch. Returns the effects that cannot be deferred; events without effects may be read again."""
+        partitions, now_ms = batch.states.values(), epoch_ms()
         decided: Decided = []
         reads = self._returns.results()
         batch.changed.update(one.number for one in partitions if one.ownership.returns in reads)
@@ -155,19 +177,39 @@ class Owner(GroupRole[OwnedPartition]):
                 others = self._sessions_besides(owned, partitions)
                 effects = [effect for read in reads.get(returns, ()) for effect in returns.take(*read)]
                 effects += owned.decide(batch.records.get(number, ()), now_ms, others)
-                if effects:
-                    decided.append((owned, effects))  # events without effects may be read again
-        gathered = self._transactions.commit(batch, decided, decided_at) if decided else 0.0
-        self._watch(partitions)
-        self._returns.start([owned.ownership.returns for owned in partitions])
-        self.sessions = sum(owned.ownership.census.sessions for owned in partitions)
-        fullest = max((owned.ownership.will_bytes for owned in partitions), default=0)
-        self._wills = replace(self._wills, used=fullest * self._partitions)
-        if (events := sum(map(len, batch.records.values()))) >= _BUSY:
-            longest = _GATHER_MANY if events >= _MANY else _GATHER
-            # Events have also accumulated while presence waited for its barrier.
-            pause = min(_PAUSE * (time.monotonic() - decided_at - gathered), longest)
-            time.sleep(max(pause - gathered, 0.0))
+                if not owned.defer(effects):
+                    decided.append((owned, effects))
+        return decided
+
+    def _with_bookkeeping(self, awaited: Decided, partitions: Collection[OwnedPartition]) -> Decided:
+        """Add the partitions that have only deferred effects, if those are due."""
+        included, now = {owned for owned, _ in awaited}, time.monotonic()
+        others: Decided = [(owned, []) for owned in partitions if owned.deferred and owned not in included]
+        if now >= self._bookkeeping.due_at:
+            self._bookkeeping.begin(now, 0.0)
+            return awaited + others
+        if others:
+            self._bookkeeping.due_by(now + UNHURRIED)
+        return awaited
+
+    def _commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> float:
+        batch.changed.update(owned.number for owned, _ in decided)  # a failure loses their deferred effects
+        whole = [(owned, owned.to_commit(effects)) for owned, effects in decided]
+        return self._transactions.commit(batch, whole, decided_at)
+
+    def _pause_after(self, batch: GroupBatch[OwnedPartition], seconds: float, *, is_awaited: bool) -> float:
+        """How long the next events accumulate after a batch that took so many seconds."""
+        senders = [record.key() for records in batch.records.values() for record in records]
+        if not senders:
+            return 0.0
+        for sender in senders:
+            self._pacer.add(sender)
+        self._pacer.begin(time.monotonic(), 0.0)
+        if not self._pacer.is_crowded or len(senders) < _BUSY:
+            return 0.0
+        if not is_awaited:
+            return self._batch_delay
+        return min(_PAUSE * seconds, _GATHER_MANY if len(senders) >= _MANY else _GATHER)
 
     def _repair(self, batch: GroupBatch[OwnedPartition]) -> None:
         """Undo late tombstones before any grant: a client that returns to its node does not rewrite its routes."""
@@ -176,8 +218,8 @@ class Owner(GroupRole[OwnedPartition]):
         ]
         if repairs:
             # Nothing fences the repairs, so an empty commit first proves that this owner's state is current.
-            self._transactions.commit(batch, [(owned, []) for owned, _ in repairs], time.monotonic())
-            self._transactions.commit(batch, repairs, time.monotonic())
+            self._commit(batch, [(owned, []) for owned, _ in repairs], time.monotonic())
+            self._commit(batch, repairs, time.monotonic())
 
     def _watch(self, partitions: Collection[OwnedPartition]) -> None:
         self._liveness.watch(frozenset(one for owned in partitions for one in owned.ownership.processes))

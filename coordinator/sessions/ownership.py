@@ -55,6 +55,7 @@ from contracts.session_event import (
     ExchangeBegun,
     ExchangeConfirmed,
     ExchangeReleased,
+    ExchangesChanged,
     Granted,
     InboundExchange,
     QueuedLate,
@@ -322,7 +323,7 @@ class Ownership:
             for subscription in event.subscriptions:
                 before, held[subscription.filter] = held.get(subscription.filter), subscription
                 yield from self.returns.replaced(client_id, before)
-                yield Store(subscription_key(client_id, subscription.filter), subscription)
+                yield Store(subscription_key(client_id, subscription.filter), subscription, can_wait=True)
 
     def _unsubscribed(self, client_id: str, event: Unsubscribed, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
@@ -330,10 +331,9 @@ class Ownership:
             for filter in event.filters:
                 if (before := held.pop(filter, None)) is not None:
                     yield from self.returns.replaced(client_id, before)
-                    yield Store(subscription_key(client_id, filter), None)
-                    if (
-                        self._sessions[client_id].state == OFFLINE
-                    ):  # `repair` may have undone the node's tombstone
+                    yield Store(subscription_key(client_id, filter), None, can_wait=True)
+                    # `repair` may have undone the node's tombstone.
+                    if self._sessions[client_id].state == OFFLINE:
                         yield Unsubscribe(client_id, filter)
 
     def _exchange_begun(self, client_id: str, event: ExchangeBegun, _now_ms: int) -> Iterator[Effect]:
@@ -346,11 +346,18 @@ class Ownership:
         if exchange is not None and self._is_of_session(client_id, event.connection):
             yield self._put_exchange(client_id, replace(exchange, state="confirmed"))
 
-    def _exchange_released(self, client_id: str, event: ExchangeReleased, _now_ms: int) -> Iterator[Effect]:
+    def _exchange_released(self, client_id: str, event: ExchangeReleased, now_ms: int) -> Iterator[Effect]:
+        changed = ExchangesChanged(event.connection, released=(event.packet_id,))
+        return self._exchanges_changed(client_id, changed, now_ms)
+
+    def _exchanges_changed(self, client_id: str, event: ExchangesChanged, _now_ms: int) -> Iterator[Effect]:
         if not self._is_of_session(client_id, event.connection):
             return
-        if self._inbound.get(client_id, {}).pop(event.packet_id, None) is not None:
-            yield Store(exchange_key(client_id, event.packet_id), None)
+        for packet_id in event.confirmed:
+            yield self._put_exchange(client_id, InboundExchange(packet_id, "confirmed"))
+        for packet_id in event.released:
+            if self._inbound.get(client_id, {}).pop(packet_id, None) is not None:
+                yield Store(exchange_key(client_id, packet_id), None, can_wait=True)
 
     def _progressed(self, client_id: str, event: ApplicationProgress, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
@@ -635,8 +642,10 @@ class Ownership:
         return session is not None and session.connection == connection
 
     def _put_exchange(self, client_id: str, exchange: InboundExchange) -> Store:
-        self._inbound.setdefault(client_id, {})[exchange.packet_id] = exchange
-        return Store(exchange_key(client_id, exchange.packet_id), exchange)
+        exchanges = self._inbound.setdefault(client_id, {})
+        is_new = exchange.packet_id not in exchanges
+        exchanges[exchange.packet_id] = exchange
+        return Store(exchange_key(client_id, exchange.packet_id), exchange, can_wait=True, is_new=is_new)
 
     def _pending_of(self, clients: Iterable[str]) -> Iterator[tuple[str, ConnectRequested]]:
         for client_id in sorted(clients):
@@ -712,6 +721,7 @@ _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = 
     ExchangeBegun: Ownership._exchange_begun,
     ExchangeConfirmed: Ownership._exchange_confirmed,
     ExchangeReleased: Ownership._exchange_released,
+    ExchangesChanged: Ownership._exchanges_changed,
     ApplicationProgress: Ownership._progressed,
     SharesDeclined: Ownership._declined,
     QueuedLate: Ownership._queued_late,

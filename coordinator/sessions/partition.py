@@ -15,7 +15,7 @@ from contracts.session_census import Census
 from contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
 from contracts.shared_record import is_group
 from contracts.subscription_record import SEPARATOR
-from coordinator.sessions.effects import Effect, without_superseded
+from coordinator.sessions.effects import Effect, Store, without_superseded
 from coordinator.sessions.losses import Loss
 from coordinator.sessions.ownership import Ownership, Process, rejection
 from coordinator.subscriptions.tombstones import RecentTombstones
@@ -28,6 +28,7 @@ from sluicemq.formats.errors import RecordError
 log = logging.getLogger(__name__)
 
 _SERVER_UNAVAILABLE = 0x88
+_MOST_DEFERRED = 2_000  # effects; the next CONNECT waits while they are written
 
 
 class OwnedPartition:
@@ -40,6 +41,7 @@ class OwnedPartition:
         self.next_offset = takeover.resume_offset(takeover.committed.offset, may_replay=False)
         """The first event that has not been applied."""
         self.losses: dict[Process, Loss] = {}
+        self.deferred: list[Effect] = []
         self._tombstones_seen = 0
         self._end_seen = 0
         for message in draining(takeover.latest(topics.sessions)):
@@ -97,7 +99,21 @@ class OwnedPartition:
             effects += loss.advance(max(self.next_offset, self._end_seen), now_ms)
             if loss.is_complete:
                 del self.losses[process]
-        return without_superseded(effects + self.ownership.expire(now_ms))
+        return effects + self.ownership.expire(now_ms)
+
+    def defer(self, effects: Sequence[Effect]) -> bool:
+        """Keep effects for a later transaction, if nobody waits for any of them."""
+        if len(self.deferred) + len(effects) > _MOST_DEFERRED or not all(
+            type(effect) is Store and effect.can_wait for effect in effects
+        ):
+            return False
+        self.deferred += effects
+        return True
+
+    def to_commit(self, effects: Sequence[Effect]) -> list[Effect]:
+        """What a transaction must write together with `next_offset`: the deferred effects, and then these."""
+        deferred, self.deferred = self.deferred, []
+        return without_superseded([*deferred, *effects])
 
     def _decode(self, records: Sequence[Message]) -> Iterator[tuple[str, SessionEvent]]:
         for message in records:

@@ -59,7 +59,7 @@ class Edge:
         self.context = context
         config, link, counters = context.config, context.link, context.counters
         local: LocalSubscriptions[Connection] = LocalSubscriptions()
-        offsets, events = DeduplicationOffsets(), SessionEvents(link)
+        offsets, events = DeduplicationOffsets(), SessionEvents(link, config.batch_delay)
         registry = self.connections = ConnectionRegistry()
         tracing = self._tracing = Tracing(config.node, config.topics, link)
         # A remote edge that resumes after a freeze is fenced, so it need not drop its clients as a precaution.

@@ -21,6 +21,7 @@ from contracts.session_event import (
     ExchangeBegun,
     ExchangeConfirmed,
     ExchangeReleased,
+    ExchangesChanged,
     Granted,
     InboundExchange,
     Rejected,
@@ -63,6 +64,7 @@ EVENTS: list[SessionEvent] = [
     ExchangeBegun("c1", 65_535, 3, 1 << 40),
     ExchangeConfirmed("c1", 1),
     ExchangeReleased("c1", 1),
+    ExchangesChanged("c1", (1, 2), (3,)),
     ApplicationProgress("c1", Progress(7, '{"marks":{},"seen":{}}', (9, 12, 20, 21), (8,))),
     ApplicationProgress("c1", Progress(0)),
 ]

@@ -66,17 +66,15 @@ async def test_the_records_of_one_loop_iteration_share_a_request(brokers, monkey
     appender.close(0)
 
 
-@pytest.mark.parametrize(("records", "flushes"), [(3, 1), (1_000, 0)])
-async def test_only_new_records_under_light_load_make_the_loop_wait(
-    brokers, calls, monkeypatch, records, flushes
-):
+@pytest.mark.parametrize("records", [3, 1_000])
+async def test_only_new_records_make_the_loop_wait(brokers, calls, monkeypatch, records):
     monkeypatch.setitem(clients._PRODUCER, "queue.buffering.max.messages", 2)  # the others are retried
     brokers.slow_down(600_000)
     appender = Appender(brokers.bootstrap)
     for _ in range(records):
         send(appender.enqueue, b"x")
     await eventually(lambda: calls.count("poll") > 10, "polls")
-    assert calls.count("flush") == flushes
+    assert calls.count("flush") == 1
     appender.close(0)
 
 

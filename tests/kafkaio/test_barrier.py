@@ -24,6 +24,7 @@ async def test_a_barrier_outlasts_an_outage_and_logs_each_cause_once(monkeypatch
         barrier = LogBarrier(brokers.bootstrap, "t", 1, tail, released.put_nowait)
         for item in "abc":
             barrier.enter(item)
+            await asyncio.sleep(0)
         await eventually(lambda: told("authorization"), "the first cause")
         brokers.fail_topic("t", KafkaError.UNKNOWN_TOPIC_OR_PART)
         await eventually(lambda: told("Unknown topic"), "the second cause")

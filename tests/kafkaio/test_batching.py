@@ -1,89 +1,74 @@
-"""Batching before an append, with timers that the test fires."""
-
-from __future__ import annotations
+"""The pacing rule under simulated loads, and its timer."""
 
 import asyncio
-from collections.abc import Callable
+import heapq
+import random
 
 import pytest
 
-from kafkaio.batching import Batcher
+from kafkaio.batching import Batcher, Pacer
+
+PAUSE, ANSWER = 0.012, 0.002
 
 
-class Timers:
-    """A fake event loop with a clock and timers."""
-
-    def __init__(self) -> None:
-        self.now = 100.0
-        self.due: list[tuple[float, Callable[[], None]]] = []
-
-    def time(self) -> float:
-        return self.now
-
-    def call_later(self, seconds: float, call: Callable[[], None]) -> None:
-        self.due.append((self.now + seconds, call))
-
-    def fire(self) -> float:
-        """Fire the only timer; returns its time."""
-        [(self.now, call)] = self.due
-        self.due.clear()
-        call()
-        return self.now
+def simulate(arrivals, follow=lambda _sender: None, pause=PAUSE):
+    """Run for ten seconds. `follow` names who sends when a sender has its answer. Returns the batches of waits."""
+    pacer, queue, waiting, batches, now = Pacer(), sorted(arrivals), [], [], 0.0
+    while (queue or waiting) and now < 10:
+        if queue and queue[0][0] < pacer.due_at:
+            now, sender = heapq.heappop(queue)
+            pacer.add(sender)
+            waiting.append((now, sender))
+            continue
+        now = max(now, pacer.due_at)
+        pacer.begin(now, pause)
+        batches.append([(sender, now - at) for at, sender in waiting])
+        for following in filter(None, (follow(sender) for _, sender in waiting)):
+            heapq.heappush(queue, (now + ANSWER, following))
+        waiting = []
+    return batches
 
 
-@pytest.fixture
-def timers(monkeypatch: pytest.MonkeyPatch) -> Timers:
-    timers = Timers()
-    monkeypatch.setattr(asyncio, "get_running_loop", lambda: timers)
-    return timers
+def fleet(rate):
+    chance = random.Random(1)
+    return [(chance.uniform(0, 10), f"device{chance.randrange(5_000)}") for _ in range(10 * rate)]
 
 
-class RetriedBatches:
-    """Takes all waiting items, or a limited number per batch."""
-
-    def __init__(self, longest: float | None = None, *, room: int = 1_000) -> None:
-        self.gathering: Batcher[int] = Batcher(self.append, 0.5, longest)
-        self.rounds: list[list[int]] = []
-        self.room = room
-
-    def append(self) -> None:
-        self.gathering.begin_round()
-        items = self.gathering.items
-        self.rounds.append([items.popleft() for _ in range(min(self.room, len(items)))])
+def waits(batches, prefix=""):
+    return [wait for batch in batches for sender, wait in batch if sender.startswith(prefix)]
 
 
-def test_the_first_item_goes_at_once_and_later_ones_are_batched(timers: Timers) -> None:
-    rounds = RetriedBatches()
-    for number in range(4):
-        rounds.gathering.add(number)
-    assert rounds.rounds == [[0]]
-    assert timers.fire() == 100.5
-    assert rounds.rounds == [[0], [1, 2, 3]]
-    timers.now += 0.2
-    rounds.gathering.add(4)
-    assert timers.fire() == 101.0, "counted from the last round"
-    timers.now += 0.5
-    rounds.gathering.add(5)
-    assert rounds.rounds[2:] == [[4], [5]]
-    assert not timers.due
+@pytest.mark.parametrize("rate", [200, 2_000])
+def test_many_clients_share_batches_at_a_bounded_delay(rate):
+    batches = simulate(fleet(rate))
+    assert len(batches) < 1.15 * 10 / PAUSE
+    assert max(waits(batches)) <= PAUSE
 
 
-def test_the_linger_time_grows_with_the_batch_size(timers: Timers) -> None:
-    rounds = RetriedBatches(longest=1.2)
-    for number in range(4):
-        rounds.gathering.add(number)
-    assert timers.fire() == 100.5  # a batch of three
-    rounds.gathering.add(4)
-    assert timers.fire() == pytest.approx(101.7)
-    rounds.gathering.add(5)
-    assert timers.fire() == pytest.approx(102.2), "the round before had one"
+def test_nothing_waits_without_a_pause():
+    assert max(waits(simulate(fleet(200), pause=0))) == 0
 
 
-def test_items_that_did_not_fit_wait_for_the_callers_retry(timers: Timers) -> None:
-    rounds = RetriedBatches(room=0)
-    rounds.gathering.add(0)
-    rounds.gathering.add(1)
-    assert not timers.due
-    rounds.room = 2
-    rounds.append()
-    assert rounds.rounds == [[], [0, 1]]
+def test_a_lone_message_does_not_wait():
+    assert waits(simulate((number / 10, f"device{number}") for number in range(100))) == [0] * 100
+
+
+@pytest.mark.parametrize("rate", [0, 200])
+@pytest.mark.parametrize("turns", [{"app": "app"}, {"app": "app2", "app2": "app"}], ids=["alone", "calls"])
+def test_clients_that_wait_for_each_answer_are_not_delayed(turns, rate):
+    found = waits(simulate([*fleet(rate), (1, "app")], turns.get), "app")
+    assert len(found) > 0.99 * 9 / ANSWER
+
+
+async def test_the_timer_fires_once_for_a_batch_and_at_the_earliest_deadline():
+    fired = asyncio.Queue()
+    batcher = Batcher(lambda: fired.put_nowait(batcher.is_due))
+    for seconds in (0, 0.01):
+        batcher.due_within(3_600)
+        batcher.due_within(seconds)
+        assert await asyncio.wait_for(fired.get(), 10)
+        batcher.add("late")
+        await asyncio.sleep(0)
+        assert fired.empty()
+        batcher.begin_now()
+        assert not batcher.is_due

@@ -2,34 +2,39 @@
 
 from __future__ import annotations
 
+from collections import deque
+from functools import partial
+
 from contracts import session_event
-from contracts.link.port import Done, Link, Log
-from contracts.session_event import CommandGiven, QueuedLate, SessionEvent
+from contracts.link.port import Done, Link, Log, call_each
+from contracts.session_event import CommandGiven, ExchangeReleased, ExchangesChanged, QueuedLate, SessionEvent
 from kafkaio.batching import Batcher
 
-# Seconds between batches. In a connect storm, Kafka takes many events at the cost of one.
-_MIN_PAUSE, _MAX_PAUSE = 0.005, 0.02
+_RELEASE_PAUSES = 6  # only a PUBCOMP waits: the message is already on its way
 
 
 class SessionEvents:
     """Appends events in the order of the calls. Create it in the event loop."""
 
-    def __init__(self, link: Link) -> None:
+    def __init__(self, link: Link, pause: float = 0.0) -> None:
+        """`pause` is the `Pacer`'s."""
         self._link = link
-        self._batcher: Batcher[tuple[str, SessionEvent, Done | None]] = Batcher(
-            self.flush, _MIN_PAUSE, _MAX_PAUSE
-        )
+        self._pause = pause
+        self._waiting: deque[tuple[str, SessionEvent, Done | None]] = deque()
+        self._batcher = Batcher(self.flush)
 
     def send(self, client_id: str, event: SessionEvent, done: Done | None = None) -> None:
         """Append an event; `done` is called once it is durable, rejected or fenced."""
-        self._batcher.add((client_id, event, done))
+        self._waiting.append((client_id, event, done))
+        self._batcher.add(client_id, _RELEASE_PAUSES if isinstance(event, ExchangeReleased) else 1)
 
     def flush(self) -> None:
         """Pass the waiting events to the link now."""
-        self._batcher.begin_round()
-        waiting = self._batcher.items
-        while waiting:
-            client_id, event, done = waiting.popleft()
+        self._batcher.begin_now(self._pause)
+        while self._waiting:
+            client_id, event, done = self._waiting.popleft()
+            if isinstance(event, ExchangeReleased) and self._link.allows_format_2:
+                event, done = self._with_next_releases(event, done)
             self._link.append(
                 Log.SESSION_EVENTS,
                 client_id.encode(),
@@ -38,3 +43,15 @@ class SessionEvents:
                 done,
                 connection_id="" if isinstance(event, CommandGiven | QueuedLate) else event.connection,
             )
+
+    def _with_next_releases(self, first: ExchangeReleased, done: Done | None) -> tuple[SessionEvent, Done]:
+        """One event for a connection's consecutive PUBRELs. Each packet id has at most one pending."""
+        packet_ids, callbacks = [first.packet_id], [done]
+        while self._waiting:
+            _, event, done = self._waiting[0]
+            if not isinstance(event, ExchangeReleased) or event.connection != first.connection:
+                break
+            self._waiting.popleft()
+            packet_ids.append(event.packet_id)
+            callbacks.append(done)
+        return ExchangesChanged(first.connection, released=tuple(packet_ids)), partial(call_each, callbacks)

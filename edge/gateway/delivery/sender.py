@@ -79,7 +79,8 @@ class Sender:
         self.id_of = (lambda offset: restored.get(offset) or packet_id(offset)) if restored else packet_id
         """The packet id of the message at an offset."""
         self.sends_positions = connection.handle is not None and connection.handle.is_integration
-        self._is_waiting = False
+        self.is_waiting = False
+        """Whether the next message needs one of the `reserved` ids."""
         self._uncertain_sent = 0
         self._may_be_open = False
         """Whether an earlier connection may have sent the latest message, at its own QoS."""
@@ -110,8 +111,8 @@ class Sender:
     def can_send(self, offset: int) -> bool:
         """Whether the window has room and this offset's packet id is free."""
         number = self.id_of(offset)
-        self._is_waiting = number in self.reserved
-        return not self._is_waiting and self.connection.core.can_deliver_as(number)
+        self.is_waiting = number in self.reserved
+        return not self.is_waiting and self.connection.core.can_deliver_as(number)
 
     def completion(self, packet_id: int, pump: Callable[[], None]) -> Callable[[], None] | None:
         """What to call when the end of a delivery is durable; None if its packet id is already free."""
@@ -141,7 +142,7 @@ class Sender:
 
     def _free(self, packet_id: int, pump: Callable[[], None]) -> None:
         self.reserved.discard(packet_id)
-        if self._is_waiting:
+        if self.is_waiting:
             pump()
 
     def _send_pubrel(self, packet_id: int) -> None:

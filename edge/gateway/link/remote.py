@@ -33,6 +33,7 @@ class RemoteLink(Link):
     """Implements `contracts.link.port.Link`."""
 
     is_remote = True
+    allows_format_2 = False
 
     def __init__(
         self, topics: KafkaTopics, node: str, incarnation: str, appender: Appender, control: Downlinks

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections import deque
 
 from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
@@ -31,7 +32,8 @@ class ClientEvents:
         self._counters = context.counters
         self._publisher = SystemPublisher(self._node, context.link.publish, retain=False)
         self._clients: dict[Connection, ClientDetails] = {}
-        self._events: Batcher[tuple[str, bytes]] = Batcher(self.flush, _BATCH_SECONDS)
+        self._events: deque[tuple[str, bytes]] = deque()
+        self._batcher = Batcher(self.flush)
 
     @property
     def connections(self) -> int:
@@ -70,9 +72,9 @@ class ClientEvents:
 
     def flush(self) -> None:
         """Publish the waiting events."""
-        self._events.begin_round()
-        while self._events.items:
-            topic, payload = self._events.items.popleft()
+        self._batcher.begin_now(_BATCH_SECONDS)
+        while self._events:
+            topic, payload = self._events.popleft()
             if self._publisher.unsettled_bytes < MAX_UNSETTLED_BYTES:
                 self._publisher.publish(topic, payload)
             else:
@@ -83,4 +85,5 @@ class ClientEvents:
             validate_topic(topic)
         except TopicError:
             return  # the client id is too long for a topic
-        self._events.add((topic, payload))
+        self._events.append((topic, payload))
+        self._batcher.add()

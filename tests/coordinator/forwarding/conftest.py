@@ -13,7 +13,7 @@ async def world(tmp_path, monkeypatch):
     loop, errors = asyncio.get_running_loop(), []
     loop.set_exception_handler(lambda _, context: errors.append(context))
     monkeypatch.setattr(loop, "run_in_executor", run_inline)
-    monkeypatch.setattr("coordinator.forwarding.partition._MAX_PAUSE", 0)
+    monkeypatch.setattr("coordinator.forwarding.partition._RETRY", 0)
     monkeypatch.setattr("coordinator.forwarding.budget._PAUSE", 0)
     world = World(open_store(f"sqlite:///{tmp_path}/store.db"))
     yield world

@@ -159,6 +159,7 @@ class Edge:
             max_queued=max_queued,
             max_queued_bytes=max_bytes,
             delivery_buffer_bytes=memory,
+            batch_delay=0,
         )
         context = SimpleNamespace(
             config=config, incarnation="boot", counters=self.counters, link=self.link, messages=self

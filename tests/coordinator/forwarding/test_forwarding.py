@@ -268,7 +268,8 @@ async def test_a_late_pubrec_from_an_earlier_node_gets_one_pubrel_after_a_reload
         edge.acknowledge(expected)
 
 
-async def test_a_load_does_not_hold_acknowledged_messages_while_the_sink_lags(world, edge):
+async def test_a_load_does_not_hold_acknowledged_messages_while_the_sink_lags(world, edge, monkeypatch):
+    monkeypatch.setattr("edge.gateway.delivery.devices.acknowledgements.UNHURRIED", 0)
     await edge.connect()
     assert world.route(30) + world.route(30, qos=2) == await edge.drain()
     queued = world.route(2)

@@ -232,7 +232,7 @@ async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause, m
 
 
 async def test_drops_count_at_once_although_the_sink_trims_more_just_after_the_load(client, monkeypatch):
-    monkeypatch.setattr("edge.gateway.delivery.devices.acknowledgements.LINGER_SECONDS", 0)
+    monkeypatch.setattr("edge.gateway.delivery.devices.acknowledgements.UNHURRIED", 0)
     world = client.world
     client.publish(10 + LIMIT)
     world.sink()

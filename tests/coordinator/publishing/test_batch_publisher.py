@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import Message, Producer
@@ -14,6 +15,7 @@ from contracts.link.port import InboundMessage
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
+from contracts.record_format import Sharing
 from contracts.retained_record import subscriptions_header
 from contracts.retained_view import RetainedView
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
@@ -50,6 +52,7 @@ def batch_publisher(cluster, delayed_max=0):
         version=(),
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
+    context.format = SimpleNamespace(sharing=lambda: None)
     return BatchPublisher(
         context,
         routes,
@@ -157,6 +160,15 @@ def test_recovery_finds_exactly_the_logged_exchanges(cluster, producer):
     found = search(cluster, logged + missing)
     assert {begun: record.value() for begun, record in found.items()} == {logged[0]: b"1", logged[1]: b"2"}
     assert not records(cluster, cluster.topics.retained)
+
+
+def test_format_2_has_one_event_for_the_exchanges_of_a_connection():
+    publisher, transaction = batch_publisher(SimpleNamespace(kafka="", topics=KafkaTopics())), Mock()
+    publisher._format.sharing = Sharing
+    publisher.write(transaction, publisher.prepare([publication("t", exchange=one) for one in (7, 0, 3)]))
+    written = [call.args for call in transaction.produce.call_args_list]
+    [value] = (value for topic, value, *_ in written if topic == KafkaTopics().session_requests)
+    assert session_event.decode_event(value) == session_event.ExchangesChanged("connection", (7, 3))
 
 
 def test_prepare_rejects_and_postpones_without_side_effects(cluster):

@@ -1,5 +1,6 @@
 """How an owned partition treats transaction markers and late events."""
 
+import random
 from dataclasses import replace
 from unittest.mock import Mock
 
@@ -15,6 +16,8 @@ from contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
+    ExchangeReleased,
+    ExchangesChanged,
     Rejected,
     Subscribed,
     Subscription,
@@ -191,3 +194,35 @@ def test_only_idle_sessions_stay_encoded_and_they_behave_like_the_others(is_reve
     assert lazy.expire(60_999) == []
     assert lazy.expire(61_000) == eager.expire(61_000)
     assert (lazy.session("idle"), lazy.session("lasting")) == (None, sessions["lasting"])
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_deferred_bookkeeping_survives_a_crash_at_any_point(seed):
+    chance, stored, log, committed, open_ids, written = random.Random(seed), {}, [], 0, set(), 0
+
+    def load():
+        latest = {KafkaTopics().sessions: [Message(key=key, value=value) for key, value in stored.items()]}
+        takeover = Mock(partition=0, latest=lambda topic: latest.get(topic, []))
+        takeover.resume_offset.return_value = committed
+        return OwnedPartition(takeover, KafkaTopics(), Ownership())
+
+    owned = load()
+    log.append(ConnectRequested(*HOLDER, "c1", False, 60, 5, DEVICE, 0))
+    for _ in range(300):
+        number = chance.randint(1, 3)
+        begun = ExchangesChanged("c1", confirmed=(number,))
+        log.append(ExchangeReleased("c1", number) if number in open_ids else begun)
+        open_ids ^= {number}
+        effects = decide(owned, *log[owned.next_offset :])
+        is_deferred = owned.defer(effects)
+        assert is_deferred == bool(committed), "only the CONNECT is awaited"
+        exchanges = {one.packet_id: one.state for one in owned.ownership._inbound["id"].values()}
+        assert exchanges == dict.fromkeys(open_ids, "confirmed")
+        if not is_deferred or chance.random() < 0.1:
+            for one in owned.to_commit([] if is_deferred else effects):
+                if isinstance(one, Store):
+                    stored[one.key], written = one.record and session_record.encode(one.record), written + 1
+            committed = owned.next_offset
+        if chance.random() < 0.1:
+            owned = load()
+    assert written < 100

@@ -38,7 +38,7 @@ class Devices(Feeds[Feed]):
         self._streams = streams
         self._topic = context.config.topics.persisted
         self._limits = read_ahead_limits(context.config.max_queued, context.config.max_queued_bytes)
-        self._acknowledgements = Acknowledgements(context.link)
+        self._acknowledgements = Acknowledgements(context.link, context.config.batch_delay)
         self._turns = Turns(self.pump)
         self._attachments = count()
         self._buffers: dict[Connection, Buffer] = {}

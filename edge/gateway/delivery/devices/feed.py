@@ -73,6 +73,8 @@ class Feed:
                 dup = True
             if not sender.send(message, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
                 self._drop(message)
+        if sender.is_waiting:
+            self._acknowledgements.hurry()
         ahead.pumped(sender, has_sent=len(unsent) < queued)
         self._replenish(self._buffer)
         self._connection.changed()

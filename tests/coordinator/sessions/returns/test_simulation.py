@@ -168,7 +168,12 @@ class Members(World):
             SimpleNamespace(problem=lambda _: None),
         )
         vars(self.context.config).update(
-            app_removal_delay=3_600, sessions_limit=0, applications_limit=0, wills_max_bytes=0, presence=False
+            app_removal_delay=3_600,
+            sessions_limit=0,
+            applications_limit=0,
+            wills_max_bytes=0,
+            presence=False,
+            batch_delay=0,
         )
         self.owners = Group(self, TOPICS.session_requests, self._new_owner)
         self._shared = GroupPartition(0, source_of("topic", "g", 0), group=GROUP)
@@ -309,7 +314,7 @@ class Members(World):
 @pytest.fixture(autouse=True)
 def without_kafka(monkeypatch):
     monkeypatch.setattr(transactions, "PlainEffects", lambda *_: None)
-    monkeypatch.setattr(owner, "_GATHER", 0)
+    monkeypatch.setattr(owner, "UNHURRIED", 3_600)  # no timer, so that a seed decides alone
 
 
 @pytest.fixture

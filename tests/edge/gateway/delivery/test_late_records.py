@@ -22,6 +22,7 @@ async def test_a_devices_packet_id_is_reused_only_after_pubcomp_is_durable():
     assert here.client.packets() == [PubRel(ID)]
     here.answer(PubComp(ID))
     assert here.client.packets() == []
+    assert here.log.is_hurried
     here.log.completions.pop()()
     assert here.publishes() == [(ID, b"%d" % SECOND, False)]
 

@@ -97,18 +97,18 @@ async def test_events_are_not_retained():
 
 async def test_simultaneous_events_are_batched_in_order() -> None:
     published = []
-    counts: list[int] = []
     events = client_events(published)
     client: Any = Client()
     for number in range(20):
         client.client_id = f"c{number}"
         events.connected(client)
         events.ended(client, ConnectionEnded(None, True))
-        counts.append(len(published))
-    assert counts == [1] * 20  # the first need not wait
+        if number == 0:
+            await asyncio.sleep(0)
+    assert len(published) == 2  # the first need not wait
     async with asyncio.timeout(60):
         while len(published) < 40:
-            assert len(published) == 1
+            assert len(published) == 2
             await asyncio.sleep(0)
     told = [tuple(packet.topic.split("/")[-2:]) for packet in published]
     assert told == [(f"c{n}", event) for n in range(20) for event in ("connected", "disconnected")]

@@ -79,7 +79,9 @@ class Harness:
     def send(self, client_id, event, done=None):
         self.said.append(event)
         self.results.append(done)
-        SessionEvents(self.link).send(client_id, event)
+        events = SessionEvents(self.link)
+        events.send(client_id, event)
+        events.flush()
 
     def may_drain(self, _connection):
         return True

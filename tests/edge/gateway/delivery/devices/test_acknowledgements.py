@@ -27,7 +27,7 @@ class RecordingLink:
 
 @pytest.fixture
 def long_linger(monkeypatch):
-    monkeypatch.setattr(acknowledgements, "LINGER_SECONDS", 3_600)
+    monkeypatch.setattr(acknowledgements, "UNHURRIED", 3_600)
 
 
 async def test_pubacks_are_written_after_the_linger():
@@ -56,9 +56,22 @@ async def test_the_end_of_a_connection_does_not_wait_for_the_linger():
 
 
 @pytest.mark.usefixtures("long_linger")
-@pytest.mark.parametrize("step", ["received", "acked"])
-async def test_a_qos_2_step_does_not_wait_for_the_linger(step):
-    link, durable = RecordingLink(), asyncio.Event()
-    getattr(Acknowledgements(link), step)(FakeConnection(), 7, durable.set)
+async def test_a_pubrec_is_written_at_once_and_a_pubcomp_when_its_packet_id_is_needed():
+    link, released, freed = RecordingLink(), asyncio.Event(), asyncio.Event()
+    log = Acknowledgements(link)
+    log.acked(FakeConnection(), 6, freed.set)
+    log.received(FakeConnection(), 7, released.set)
     assert await link.next() == (b"c", [7])
-    assert durable.is_set()
+    assert (released.is_set(), freed.is_set()) == (True, False)
+    log.hurry()
+    assert await link.next() == (b"c", [6])
+    assert freed.is_set()
+
+
+@pytest.mark.usefixtures("long_linger")
+async def test_a_busy_client_does_not_wait_for_the_linger():
+    link, connection = RecordingLink(), FakeConnection()
+    log = Acknowledgements(link)
+    for offset in range(8):
+        log.acked(connection, offset)
+    assert await link.next() == (b"c", list(range(8)))

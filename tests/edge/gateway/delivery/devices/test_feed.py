@@ -43,6 +43,10 @@ class FakeAcknowledgements:
         self.noted.append((offset, durable))
 
     abandoned = received
+    is_hurried = False
+
+    def hurry(self):
+        self.is_hurried = True
 
 
 class Setting:
