@@ -24,7 +24,7 @@ class NodeSection(Section):
     must allow it."""
     delivery_buffer_bytes: Annotated[int, Field(ge=1 << 20)] = 128 << 20
     """Memory for messages on their way to persistent sessions. What does not fit waits in Kafka or the store."""
-    batch_delay: Annotated[float, Field(ge=0, le=0.1), Env("SLUICEMQ_BATCH_DELAY_SEC")] = 0.015
+    batch_delay: Annotated[float, Field(ge=0, le=0.1), Env("SLUICEMQ_BATCH_DELAY_SEC")] = 0.012
     """Seconds that a message may wait to share Kafka requests with others, while many clients are sending; three times
     that at persistent QoS 2. 0 gives the lowest latency, and costs more CPU."""
     sys_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_SYS_INTERVAL_SEC")] = 60.0
