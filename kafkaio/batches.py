@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, field
 from typing import cast
 
@@ -74,12 +74,6 @@ def poll_batch(consumer: Consumer, size: int, seconds: float) -> Batch | None:
 def _next_fetch(consumer: Consumer, size: int, seconds: float) -> list[Message]:
     first = consumer.poll(seconds)  # `consume` with a timeout would wait for a full batch
     return [] if first is None else [first, *consumer.consume(size - 1, 0)]
-
-
-def request_leaders(consumer: Consumer, topic: str) -> None:
-    """After assigning a topic to a connected consumer, which would look it up only within a second. Does not wait."""
-    with suppress(KafkaException):
-        consumer.list_topics(topic, timeout=0.001)
 
 
 def last_per_key(batches: Iterable[list[Message]]) -> list[Message]:

@@ -9,8 +9,9 @@ from __future__ import annotations
 import time
 from concurrent.futures import Future
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
+from confluent_kafka import Consumer, Producer
 
+from kafkaio.metadata_requests import request_leaders
 from kafkaio.query_client import Topics
 from kafkaio.shared_clients import shared_clients
 from sluicemq.kafka.connection import Kafka
@@ -40,12 +41,9 @@ class ConnectionWatch:
         """Whether the client has been without a broker for too long. Call it regularly; it does not block."""
         if (now := time.monotonic()) < self._check_at:
             return False
-        try:
-            client.list_topics(topic, timeout=0.001)
-        except KafkaException as error:
-            if error.args[0].code() == KafkaError._TRANSPORT:  # a timeout means that the request was sent
-                self._check_at, self._disconnected_at = now + _RECHECK, self._disconnected_at or now
-                return now - self._disconnected_at > self._round_trip.limit(_CONNECT, CONNECT_ROUND_TRIPS)
+        if not request_leaders(client, topic):
+            self._check_at, self._disconnected_at = now + _RECHECK, self._disconnected_at or now
+            return now - self._disconnected_at > self._round_trip.limit(_CONNECT, CONNECT_ROUND_TRIPS)
         self.reset()
         return False
 

@@ -9,7 +9,8 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from kafkaio.batches import last_per_key, offset_of, poll_batch, request_leaders
+from kafkaio.batches import last_per_key, offset_of, poll_batch
+from kafkaio.metadata_requests import request_leaders
 from kafkaio.shared_clients import shared_clients
 from sluicemq.kafka.connection import Kafka
 

@@ -15,9 +15,10 @@ from typing import Any
 
 from confluent_kafka import Consumer, TopicPartition
 
-from kafkaio.batches import Batch, poll_batch, request_leaders
+from kafkaio.batches import Batch, poll_batch
 from kafkaio.clients import READER_SETTINGS, new_consumer
 from kafkaio.connection_watch import ConnectionWatch
+from kafkaio.metadata_requests import request_leaders
 from kafkaio.query_client import Partition
 from sluicemq.kafka.connection import Kafka
 from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, round_trip

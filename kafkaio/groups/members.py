@@ -12,6 +12,7 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from kafkaio.clients import new_consumer
+from kafkaio.metadata_requests import request_leaders
 from kafkaio.shared_clients import shared_clients
 from sluicemq.kafka.connection import Kafka
 
@@ -49,9 +50,8 @@ class GroupDescriber:
             found = admin.list_groups(self._group, timeout=timeout)
         except KafkaException as error:
             log.info("Cannot describe the group %s: %s", self._group, error.args[0].str())
-            with suppress(KafkaException):
-                # An admin client updates its list of brokers only every 10 s, and would keep waiting for a lost one.
-                admin.list_topics(self._topic, timeout=0)
+            # An admin client updates its list of brokers only every 10 s, and would keep waiting for a lost one.
+            request_leaders(admin, self._topic, 0)
             self._failing_since = self._failing_since or time.monotonic()
             self._clients.failing_since(self._failing_since)
             return None

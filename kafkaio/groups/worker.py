@@ -25,6 +25,7 @@ from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.rejoining import await_recovery
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State
 from kafkaio.groups.stalls import Stalls
+from kafkaio.metadata_requests import request_leaders
 from kafkaio.offsets import Offsets
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
@@ -231,8 +232,7 @@ class _Member(Generic[State]):
         """
         if time.monotonic() - self._refreshed_at >= self._round_trip.limit(_REFRESH, _REFRESH_ROUND_TRIPS):
             self._refreshed_at = time.monotonic()
-            with suppress(KafkaException):
-                self._consumer.list_topics(self._spec.topic, timeout=0)
+            request_leaders(self._consumer, self._spec.topic, 0)
 
     def _leave(self) -> None:
         """A static member leaves on `unsubscribe` but not on `close`, and only once it has a member id."""
