@@ -180,7 +180,7 @@ class Setting:
 
     def _barrier(self, release):
         self._release = release
-        return SimpleNamespace(enter=self.waiting.append)
+        return SimpleNamespace(enter=lambda message, *_: self.waiting.append(message))
 
     def _send(self, _client_id, event, done):
         self.events.append(event)
