@@ -30,7 +30,7 @@ class LogBarrier(Generic[Item]):
         *,
         pause: float = 0.0,
     ) -> None:
-        """Create and use it in the event loop, which also calls `release`. `pause` is the `Pacer`'s."""
+        """Create and use it in the event loop, which also calls `release`. `pause` is the batch delay."""
         self._pause = pause
         self._batcher = Batcher(self._ask)
         self._partitions = [(topic, number) for number in range(partitions)]

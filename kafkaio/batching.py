@@ -1,6 +1,6 @@
 """When work for Kafka begins. A request costs about the same for one record as for a hundred.
 
-* Work that a client waits for begins at once. Only while many clients take turns do their batches keep a distance.
+* Work that a client waits for begins at once. Only while many clients are sending is there a pause between batches.
 * A client that was served a moment ago is probably waiting for each answer, so it is never delayed.
 * Work that nobody waits for has a deadline instead.
 """
@@ -22,7 +22,7 @@ _LATEST, _CROWD = 8, 6  # senders that are remembered across batches, and how ma
 
 
 class Pacer:
-    """The rule, without a clock. Call `add` or `due_by` for each piece of work, and `begin` for each batch."""
+    """Decides when a batch is due. Call `add` or `due_by` for each piece of work, and `begin` for each batch."""
 
     def __init__(self) -> None:
         self.due_at = math.inf

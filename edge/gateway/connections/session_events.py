@@ -17,7 +17,7 @@ class SessionEvents:
     """Appends events in the order of the calls. Create it in the event loop."""
 
     def __init__(self, link: Link, pause: float = 0.0) -> None:
-        """`pause` is the `Pacer`'s."""
+        """`pause` is the batch delay, in seconds."""
         self._link = link
         self._pause = pause
         self._waiting: deque[tuple[str, SessionEvent, Done | None]] = deque()

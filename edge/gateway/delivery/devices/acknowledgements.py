@@ -25,7 +25,7 @@ class Acknowledgements:
     """If a record is lost, rejected or fenced, the client's next connection repeats that step."""
 
     def __init__(self, link: Link, pause: float = 0.0) -> None:
-        """`pause` is the `Pacer`'s."""
+        """`pause` is the batch delay, in seconds."""
         self._link = link
         self._pause = pause
         self._received: _Batch = {}
