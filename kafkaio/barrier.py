@@ -47,6 +47,7 @@ class LogBarrier(Generic[Item]):
 
     def stop(self) -> None:
         """Stop asking. Held items may never be released."""
+        self._batcher.cancel()
         self._ends.stop()
 
     def _ask(self) -> None:

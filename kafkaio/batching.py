@@ -30,14 +30,15 @@ class Pacer:
         self.is_crowded = False
         """Whether the latest batches had many senders."""
         self._began_at = self._pause = 0.0
-        self._senders: set[Hashable] = set()
+        self._senders: dict[Hashable, int] = {}
+        """Each with the fewest pauses that its work may wait."""
         self._latest: deque[Hashable] = deque(maxlen=_LATEST)
         self._just_served: set[Hashable] = set()
 
     def add(self, sender: Hashable = None, pauses: int = 1) -> None:
         """Note work that a client waits for. Without a sender, it always waits for the end of its pauses."""
-        if sender not in self._senders:
-            self._senders.add(sender)
+        if pauses < self._senders.get(sender, math.inf):
+            self._senders[sender] = pauses
             waits = sender is None or (self.is_crowded and sender not in self._just_served)
             self.due_by(self._began_at + pauses * self._pause if waits else 0.0)
 
@@ -48,7 +49,7 @@ class Pacer:
     def begin(self, now: float, pause: float) -> None:
         """A batch takes all the work so far. The next may be held for `pause` seconds."""
         self._latest.extend(self._senders)
-        self._just_served, self._senders = self._senders.union(self._latest), set()
+        self._just_served, self._senders = {*self._senders, *self._latest}, {}
         self.is_crowded = len(self._just_served) >= _CROWD
         self.due_at = math.inf
         self._began_at, self._pause = now, pause
@@ -73,7 +74,7 @@ class Batcher(Pacer):
     def due_by(self, at: float) -> None:
         if at >= self.due_at or self.is_due:
             return
-        self._cancel()
+        self.cancel()
         if at <= self._loop.time():
             self.due_at, self._timer = 0.0, self._loop.call_soon(self._fire)
         else:
@@ -81,15 +82,16 @@ class Batcher(Pacer):
 
     def begin_now(self, pause: float = 0.0) -> None:
         """See `Pacer.begin`."""
-        self._cancel()
+        self.cancel()
         self.is_due = False
         self.begin(self._loop.time(), pause)
+
+    def cancel(self) -> None:
+        """Stop the timer."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
 
     def _fire(self) -> None:
         self.is_due = True
         self._on_due()
-
-    def _cancel(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None

@@ -72,3 +72,13 @@ async def test_the_timer_fires_once_for_a_batch_and_at_the_earliest_deadline():
         assert fired.empty()
         batcher.begin_now()
         assert not batcher.is_due
+
+
+def test_urgent_work_does_not_wait_as_long_as_its_senders_earlier_work():
+    pacer = Pacer()
+    for sender in range(10):
+        pacer.add(sender)
+    pacer.begin(1.0, PAUSE)
+    pacer.add("device", pauses=6)
+    pacer.add("device")
+    assert pacer.due_at == 1.0 + PAUSE
