@@ -48,7 +48,7 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
         return _everything(rows)
     is_other = np.ones(len(offsets), np.bool_)
     is_other[messages.rows] = is_other[mentions.rows] = False
-    if not len(messages.rows) or _interferes(rows.filter(is_other), fold, offsets[0]):
+    if not len(messages.rows) or _interferes(rows, np.flatnonzero(is_other), messages, fold):
         return _everything(rows)
 
     is_repeat, is_needed = _deduplicate(messages, fold.repeats)
@@ -64,7 +64,7 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
     kept = np.unique(np.concatenate((np.flatnonzero(is_other), messages.rows[~is_cancelled], open_rows)))
     records = [
         [replace(record[slot], offsets=tuple(some)) for slot, some in open_offsets[row].items()]
-        if _has_mentions(record)
+        if row in open_offsets and _has_mentions(record)
         else record
         for record, row in zip(read_records(rows.take(kept)), kept.tolist(), strict=True)
     ]
@@ -81,15 +81,20 @@ def _everything(rows: pa.RecordBatch) -> Remainder:
     return Remainder(list(read_records(rows)))
 
 
-def _interferes(others: pa.RecordBatch, fold: PartitionFold, first: int) -> bool:
-    """Whether something that the columns do not show concerns their messages: a list, a marker or a foreign writer."""
-    return any(
-        max(changes.received) >= first for changes in fold.clients.values() if changes.received
-    ) or any(
-        isinstance(record, Route) or isinstance(record[0], Message) or _has_mentions(record)
-        for record in read_records(others)
-        if record is not None
-    )
+def _interferes(rows: pa.RecordBatch, others: Numbers, messages: Messages, fold: PartitionFold) -> bool:
+    """Whether something that the columns do not show concerns their messages.
+
+    That is a list, a foreign writer's record, or a marker that makes later messages duplicates.
+    """
+    for row, record in zip(others, read_records(rows.take(others)), strict=True):
+        if isinstance(record, Route):
+            follows = (messages.rows > row) & (messages.source_partitions == record.partition)
+            if (messages.source_offsets[follows] < record.offset).any():
+                return True
+        elif record is not None and (isinstance(record[0], Message) or _has_mentions(record)):
+            return True
+    first = rows.column("offset")[0].as_py()
+    return any(max(changes.received) >= first for changes in fold.clients.values() if changes.received)
 
 
 def _deduplicate(messages: Messages, before: Repeats) -> tuple[Flags, Flags]:

@@ -30,8 +30,8 @@ from sinks.persisted.store import StoreSettings
 from stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
 
 STEP_RECORDS = 10_000
-"""Records folded at a time, or fewer if Spark's Arrow batch ends, as it does after 4 MiB. Each client of a list
-counts twice, because its entry is much larger than its part of the record."""
+"""Records folded at a time, or fewer if Spark's Arrow batch ends, as it does after 4 MiB. Their lists may have half
+as many clients. A message costs ten times as much if its acknowledgement is in a later step."""
 CHUNK_BYTES = 4 << 20
 """A transaction is written after the step that reaches this. Bounds worker memory and how long the store is blocked."""
 CHUNK_CHANGES = 5_000
@@ -213,11 +213,9 @@ class _Folding:
 
 
 def _steps(batches: Iterator[pa.RecordBatch], start: int) -> Iterator[pa.RecordBatch]:
-    """The rows from an offset on, in parts of `STEP_RECORDS`. Markers stand apart, as they prevent cancelling."""
+    """The rows from an offset on, in parts of `STEP_RECORDS`."""
     for batch in batches:
         rows = batch.slice(int(batch.column("offset").to_numpy().searchsorted(start)))
-        counts = separators(rows)
-        steps = (np.cumsum(np.maximum(2 * counts, 1)) - 1) // STEP_RECORDS
-        steps += np.cumsum(np.diff(counts == 1, prepend=False))
+        steps = np.arange(len(rows)) // STEP_RECORDS + np.cumsum(2 * separators(rows)) // STEP_RECORDS
         _, begins, lengths = np.unique(steps, return_index=True, return_counts=True)
         yield from map(rows.slice, begins, lengths)

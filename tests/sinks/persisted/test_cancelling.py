@@ -33,6 +33,10 @@ def routed(offset, key=b"a", topic=b"t", id=b"0:1", filter=b"t", before=()) -> R
     return row(offset, key, b"x", [*before, (TOPIC, topic), (h.ID, id), (h.FILTER, filter)])
 
 
+def marker(offset, source_offset) -> Row:
+    return routed(offset, key=b"\x001", id=encode_id(0, source_offset), filter=PROBE_KEY.encode())
+
+
 def unusual(rng, offset, earlier) -> Row:
     """Malformed, a probe, or valid in a spelling that our writers do not use."""
     acked = [(EVENT, b"acked")]
@@ -55,7 +59,7 @@ def unusual(rng, offset, earlier) -> Row:
                 for value in (b"[1]", b"[[1]]", b"[[],[%d]]" % earlier)
             ),
             row(offset, b"\0a\0b\x001", b"[[1],[1]]", [(EVENT, b"cleared")]),
-            routed(offset, key=b"\x001", id=b"0:999", filter=PROBE_KEY.encode()),
+            marker(offset, 999),
         ]
     )
 
@@ -84,6 +88,9 @@ def random_log(rng: random.Random) -> list[Row]:
             rows.append(
                 event(offset, EventKind.DROPPED, rng.choice(recent)[0], rng.randrange(9), client=client)
             )
+        elif dice < 0.6:
+            rows.append(marker(offset, max(0, sources[0] + rng.choice((-1, 0, 1, 1, 2)))))
+            sources[0] += rng.choice((0, 1, 2, 2, 5))
         elif dice < 0.98:
             chosen = [at for at, owner in recent[-12:] if rng.random() < (0.6 if owner == client else 0.05)]
             if rng.random() < 0.1:  # messages that do not exist yet
@@ -160,10 +167,10 @@ def test_acknowledged_messages_are_not_decoded(kinds) -> None:
     rows = [routed(0, key=b"\x001", filter=PROBE_KEY.encode()), event(1, EventKind.CLEARED)]
     for at in range(10, 3_010, 3):
         rows += [message(at), *(event(at + 1 + index, kind, at) for index, kind in enumerate(kinds))]
-    _marker, batch = folding._steps(arrow(rows, len(rows)), 0)
+    [batch] = folding._steps(arrow(rows, len(rows)), 0)
     remainder = cancel_acknowledged(batch, PartitionFold(None))
     # The last message is the next deduplication state.
-    assert (remainder.cancelled, len(remainder.records)) == (999, 2 + len(kinds))
+    assert (remainder.cancelled, len(remainder.records)) == (999, 3 + len(kinds))
 
 
 def test_a_long_log_with_a_replay_is_one_transaction(monkeypatch) -> None:
@@ -185,3 +192,14 @@ def test_an_acknowledgement_removes_a_received_mark_that_preceded_its_message(mo
     rows += [message(3), message(4), event(5, EventKind.ACKED, 3)]
     list(fold_partitions(arrow(rows, 3), FoldTask(None, {})))
     assert store.batches == [plain_fold(None, rows, Counter())]
+
+
+def test_markers_and_merged_acknowledgements_do_not_prevent_cancelling(monkeypatch):
+    count = folding.STEP_RECORDS - 2
+    acked = listed(*(event(count + 1, EventKind.ACKED, *range(count), client=one) for one in "ab"))
+    rows = [*(routed(at, id=encode_id(0, at)) for at in range(count)), marker(count, count), acked]
+    taken = []
+    monkeypatch.setattr(folding, "_opened", lambda _settings: RecordingStore())
+    monkeypatch.setattr(PartitionFold, "take_all", lambda _fold, record: taken.append(record))
+    list(fold_partitions(iter(arrow(rows, len(rows))), FoldTask(None, {})))
+    assert len(taken) == 2  # the last message, and what remains of the acknowledgements
