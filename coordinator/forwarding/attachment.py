@@ -244,7 +244,8 @@ class Attachment:
             if self._queue:
                 offset, entry = self._queue.popitem(False)
                 self._bytes -= entry[0].memory_bytes
-                self._shared.remove(offset)
+                if self._shared.size:
+                    self._shared.remove(offset)
             elif (listed := next(deferred, None)) is None:
                 break
             elif listed[0].offset >= first and advance_offsets(self._deduplication, listed[0]):
@@ -280,7 +281,7 @@ class Attachment:
             self._queue[message.offset] = message, at_ms
             self._shared.add(message)
             self._bytes += size
-            if self._bytes > RESERVED_BYTES:
+            if self._bytes % RESERVED_BYTES < size:  # it has passed another multiple
                 self._charge()
 
     def _apply(self, event: Event) -> bool:

@@ -84,7 +84,7 @@ class ForwardedPartition:
                 continue
             for one in found:
                 for attachment, stream in self._clients.get(one.client_id, {}).items():
-                    if attachment.take(one, at_ms):
+                    if attachment.take(one, at_ms) and attachment not in stream.urgent:
                         self._mark_due(stream, attachment)
         self.cursor.advance(position)
         self._flush_soon()

@@ -65,7 +65,8 @@ class Feed:
                 break
             message = unsent.popleft()
             ahead.size -= message.memory_bytes
-            ahead.shared.remove(message.offset)
+            if ahead.shared.size:
+                ahead.shared.remove(message.offset)
             dup = was_sent = message.offset in self._sent_before
             is_uncertain = self._is_sent_unknown and message.offset <= backlog.last_offset
             if is_uncertain and self._maybe_sent:
