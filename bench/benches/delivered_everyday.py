@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +27,10 @@ from bench.statistics import median
 from bench.up import running_up
 
 _RELEASE, _COMMIT = "0.4.0", "61346aa5"
-_WARM_UP_SECONDS = 15.0  # for each of four loads
+_WARM_UP_SECONDS = (
+    15.0  # for each of these loads. The JVMs compile by the number of messages, so most are saturated.
+)
+_WARM_UP: tuple[dict[str, int], ...] = ({}, {"qos": 2}, {"rate": 1_000}, {}, {"qos": 2, "rate": 200}, {}, {})
 _VALUES: dict[str, tuple[str, Callable[[Measured], float]]] = {
     "p50": ("ms", lambda one: one["p50"] * 1e3),
     "CPU": ("cores", lambda one: sum(one["cpu"].values()) / one["seconds"]),
@@ -58,6 +63,23 @@ def _deliveries(pattern: str, **shape: Any) -> _Load:
     return run
 
 
+def _one_in_flight(qos: int) -> _Load:
+    """Its clients swap gateways halfway, because a subscriber on its forwarder's node saves a round trip."""
+    load = _deliveries("persistent", qos=qos, publishers=1, window=1, name=f"alone{qos}")
+
+    async def run(stack: _Stack, seconds: float) -> Measured:
+        swapped = replace(stack, broker=replace(stack.broker, ports=stack.broker.ports[::-1]))
+        first, second = await load(stack, seconds / 2), await load(swapped, seconds / 2)
+        return {
+            "messages": first["messages"] + second["messages"],
+            "seconds": first["seconds"] + second["seconds"],
+            "missing": abs(first["missing"]) + abs(second["missing"]),
+            "requests": dict(Counter(first["requests"]) + Counter(second["requests"])),
+        }
+
+    return run
+
+
 def _calls(rate: int) -> _Load:
     return lambda stack, seconds: calls(stack.broker.host, stack.broker.ports, rate, seconds)
 
@@ -86,8 +108,7 @@ def _cases() -> Iterator[tuple[str, _Load, _Goals]]:
     yield "QoS 2, saturated", _deliveries("persistent", qos=2), rate(1.5)
     yield "QoS 2 at 200/s", _deliveries("persistent", qos=2, rate=200), qos_2 | counted
     for qos, times in ((1, 1), (2, 1.5)):
-        alone = _deliveries("persistent", qos=qos, publishers=1, window=1)
-        yield f"one in flight, QoS {qos}", alone, rate(times) | counted
+        yield f"one in flight, QoS {qos}", _one_in_flight(qos), rate(times) | counted
     yield "a lone CONNECT", _connects, {"p50": at_most}
     yield "idle", _idle, {"Kafka requests": lambda theirs: at_most(0.5 * theirs)}
 
@@ -100,12 +121,10 @@ def measure_delivered_everyday(environment: Environment) -> Result:
     release = export_commit(_COMMIT, folder / "source")
     with _running(OURS, ROOT, folder / "ours") as ours, _running(_RELEASE, release, folder / "old") as old:
         environment.notify("warming up")
-        for stack in (ours, old):
-            for shape in ({}, {"qos": 2}, {"rate": 1_000}, {"qos": 2, "rate": 200}):
-                warm_up = _deliveries("persistent", **shape)(stack, _WARM_UP_SECONDS * environment.scale)
-                result.details.setdefault("warm-up", {}).setdefault(stack.broker.name, []).append(
-                    uvloop.run(warm_up)
-                )
+        warm_ups = result.details["warm-up"] = {OURS: list[Measured](), _RELEASE: list[Measured]()}
+        for shape, stack in product(_WARM_UP, (ours, old)):
+            warm_up = _deliveries("persistent", **shape)(stack, _WARM_UP_SECONDS * environment.scale)
+            warm_ups[stack.broker.name].append(uvloop.run(warm_up))
 
         def compare(name: str, load: _Load, goals: _Goals) -> None:
             environment.notify(name)

@@ -59,6 +59,8 @@ class DeliveriesLoad:
     """Whose CPU seconds to measure, each with its descendants."""
     tree: str = ""
     """The topics' first level; by default a new one."""
+    name: str = ""
+    """Part of each client id; by default a new one."""
 
 
 class Client(asyncio.Protocol):
@@ -202,7 +204,7 @@ async def measure(load: DeliveriesLoad, requests: Requests = Counter) -> Measure
 async def connected(load: DeliveriesLoad) -> AsyncIterator[Traffic]:
     """Connect and subscribe the clients, and remove their sessions after the block."""
     allow_files(2 * load.publishers + 100)
-    name = f"e2e{os.urandom(3).hex()}"
+    name = load.name or f"e2e{os.urandom(3).hex()}"
     filters = _filters(load, name)
     is_clean = load.pattern != "persistent"
 
