@@ -27,10 +27,9 @@ from bench.statistics import median
 from bench.up import running_up
 
 _RELEASE, _COMMIT = "0.4.0", "61346aa5"
-_WARM_UP_SECONDS = (
-    15.0  # for each of these loads. The JVMs compile by the number of messages, so most are saturated.
-)
+_WARM_UP_SECONDS = 15.0  # for each load
 _WARM_UP: tuple[dict[str, int], ...] = ({}, {"qos": 2}, {"rate": 1_000}, {}, {"qos": 2, "rate": 200}, {}, {})
+"""A load without a rate saturates. Most do, because the JVMs compile only after many messages."""
 _VALUES: dict[str, tuple[str, Callable[[Measured], float]]] = {
     "p50": ("ms", lambda one: one["p50"] * 1e3),
     "CPU": ("cores", lambda one: sum(one["cpu"].values()) / one["seconds"]),

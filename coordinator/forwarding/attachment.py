@@ -281,7 +281,7 @@ class Attachment:
             self._queue[message.offset] = message, at_ms
             self._shared.add(message)
             self._bytes += size
-            if self._bytes % RESERVED_BYTES < size:  # it has passed another multiple
+            if self._bytes % RESERVED_BYTES < size:  # once for each `RESERVED_BYTES` that the queue grows
                 self._charge()
 
     def _apply(self, event: Event) -> bool:

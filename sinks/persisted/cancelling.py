@@ -48,7 +48,8 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
         return _everything(rows)
     is_other = np.ones(len(offsets), np.bool_)
     is_other[messages.rows] = is_other[mentions.rows] = False
-    if not len(messages.rows) or _interferes(rows, np.flatnonzero(is_other), messages, fold):
+    others = np.flatnonzero(is_other)
+    if not len(messages.rows) or _interferes(rows, others, messages, fold):
         return _everything(rows)
 
     is_repeat, is_needed = _deduplicate(messages, fold.repeats)
@@ -61,7 +62,7 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
         (open_rows, mentions.slots[is_open], mentions.offsets[is_open]), 1
     ).tolist():
         open_offsets[row].setdefault(slot, []).append(offset)
-    kept = np.unique(np.concatenate((np.flatnonzero(is_other), messages.rows[~is_cancelled], open_rows)))
+    kept = np.unique(np.concatenate((others, messages.rows[~is_cancelled], open_rows)))
     records = [
         [replace(record[slot], offsets=tuple(some)) for slot, some in open_offsets[row].items()]
         if row in open_offsets and _has_mentions(record)

@@ -30,8 +30,9 @@ from sinks.persisted.store import StoreSettings
 from stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
 
 STEP_RECORDS = 10_000
-"""Records folded at a time, or fewer if Spark's Arrow batch ends, as it does after 4 MiB. Their lists may have half
-as many clients. A message costs ten times as much if its acknowledgement is in a later step."""
+"""Records folded at a time, or fewer if Spark's Arrow batch ends, as it does after 4 MiB. A step also ends when its
+lists name half as many clients, because a client's entry is much larger than its part of the record. Avoid short steps:
+a message is decoded if its acknowledgement is in a later one."""
 CHUNK_BYTES = 4 << 20
 """A transaction is written after the step that reaches this. Bounds worker memory and how long the store is blocked."""
 CHUNK_CHANGES = 5_000
