@@ -168,7 +168,7 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
 
         async def start(part, milestone):
             supervisor.start(part)
-            await asyncio.to_thread(supervisor.wait_for, part.name, milestone, SECONDS)
+            await asyncio.to_thread(supervisor.wait_for, part.name, milestone, router.SECONDS_TO_START)
 
         edge_part = gateway_part(edge, relay.bootstrap, None, SETTINGS, "edge")
         edge_part = replace(edge_part, command=[*edge_part.command, "--spool", str(tmp_path / "spool")])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -13,6 +14,7 @@ from confluent_kafka import Producer
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
+from bench.router_metrics import router_metrics
 from contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_table import PROBE_KEY
 from tests.live.conftest import Connecting
@@ -22,6 +24,8 @@ from tests.live.peers import Peer, eventually
 pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
 TOPICS = KafkaTopics()
+OFFSETS = itertools.count()
+"""A gateway drops a routed record whose id it has seen, also when the test is rerun."""
 
 Record = tuple[bytes | None, bytes | None, Sequence[tuple[str, bytes | None]]]
 """Key, value, headers."""
@@ -148,15 +152,24 @@ def retained(topic: str) -> list[Record]:
     ]
 
 
-async def until_in_the_table(kafka: str, topic: bytes, subscriber: Peer) -> None:
+async def until_in_the_table(stack: Stack, topic: bytes, subscriber: Peer) -> None:
     """Wait until the router's table has the subscription, since third-party records have no in-band routes."""
+
+    def rollovers():
+        return router_metrics(stack.metrics["router"])["rollover_duration_seconds_count"]
+
     sent = 0
     while not subscriber.inbox:
-        write(kafka, TOPICS.publishes, [(topic, b"?", [])], 1)
+        write(stack.kafka, TOPICS.publishes, [(topic, b"?", [])], 1)
         sent += 1
         await asyncio.sleep(0.5)  # there is no event for a table reload
         assert sent < 2 * SECONDS_TO_COME_BACK
-    write(kafka, TOPICS.publishes, [(topic, b"now", [])], 1)
+    # The previous generation may still run. If it answers a probe first, the gateway takes the new one's earlier
+    # records for a replay.
+    before = rollovers()
+    await subscriber.subscribe(f"{topic.decode()}/another-rollover")
+    await eventually(lambda: rollovers() > before, "that generation has ended", SECONDS_TO_COME_BACK)
+    write(stack.kafka, TOPICS.publishes, [(topic, b"now", [])], 1)
     await subscriber.payloads_until("now", SECONDS_TO_COME_BACK)
 
 
@@ -183,13 +196,13 @@ async def test_malformed_records_stop_no_component(
     good = f"{topic}/good".encode()
 
     def routed_good(number: int) -> Record:
-        return b"0", b"%d" % number, [("topic", good), ("id", b"77:%d" % number), ("filter", good)]
+        return b"0", b"%d" % number, [("topic", good), ("id", b"77:%d" % next(OFFSETS)), ("filter", good)]
 
     downlink = routed(topic)
     write(stack.kafka, TOPICS.downlink("gw2"), interleaved(downlink, routed_good), 1)
     assert await witness.payloads(len(downlink)) == list(map(str, range(len(downlink))))
     write(stack.kafka, TOPICS.subscriptions, subscriptions(), 2)
-    await until_in_the_table(stack.kafka, good, witness)
+    await until_in_the_table(stack, good, witness)
     poison = messages(topic)
     write(
         stack.kafka,
