@@ -28,7 +28,16 @@ from bench.up import running_up
 
 _RELEASE, _COMMIT = "0.4.0", "61346aa5"
 _WARM_UP_SECONDS = 15.0  # for each load
-_WARM_UP: tuple[dict[str, int], ...] = ({}, {"qos": 2}, {"rate": 1_000}, {}, {"qos": 2, "rate": 200}, {}, {})
+_WARM_UP: tuple[tuple[str, dict[str, int]], ...] = (
+    ("clean", {}),
+    ("persistent", {}),
+    ("persistent", {"qos": 2}),
+    ("persistent", {"rate": 1_000}),
+    ("clean", {}),
+    ("persistent", {"qos": 2, "rate": 200}),
+    ("persistent", {}),
+    ("clean", {}),
+)
 """A load without a rate saturates. Most do, because the JVMs compile only after many messages."""
 _VALUES: dict[str, tuple[str, Callable[[Measured], float]]] = {
     "p50": ("ms", lambda one: one["p50"] * 1e3),
@@ -121,8 +130,8 @@ def measure_delivered_everyday(environment: Environment) -> Result:
     with _running(OURS, ROOT, folder / "ours") as ours, _running(_RELEASE, release, folder / "old") as old:
         environment.notify("warming up")
         warm_ups = result.details["warm-up"] = {OURS: list[Measured](), _RELEASE: list[Measured]()}
-        for shape, stack in product(_WARM_UP, (ours, old)):
-            warm_up = _deliveries("persistent", **shape)(stack, _WARM_UP_SECONDS * environment.scale)
+        for (pattern, shape), stack in product(_WARM_UP, (ours, old)):
+            warm_up = _deliveries(pattern, **shape)(stack, _WARM_UP_SECONDS * environment.scale)
             warm_ups[stack.broker.name].append(uvloop.run(warm_up))
 
         def compare(name: str, load: _Load, goals: _Goals) -> None:
