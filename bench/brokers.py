@@ -43,10 +43,8 @@ class Broker:
 
 def broker_of(stack: Stack) -> Broker:
     """Our own broker."""
-    nodes = [address.node for address in stack.mqtt]
-    running = stack.supervisor.names
-    processes = {name: stack.pid(name) for name in (*nodes, "kafka", "router", "sink") if name in running}
-    return Broker(OURS, tuple(address.port for address in stack.mqtt), processes[nodes[0]], processes)
+    processes = {name: stack.pid(name) for name in stack.supervisor.names}
+    return Broker(OURS, tuple(one.port for one in stack.mqtt), processes[stack.mqtt[0].node], processes)
 
 
 @contextmanager

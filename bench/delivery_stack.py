@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from bench.brokers import OURS, Broker
+from bench.brokers import Broker, broker_of
 from bench.load.deliveries import APPLICATION_PREFIX, DeliveriesLoad
 from bench.load.process import Measured, run
 
@@ -43,8 +43,7 @@ def delivery_stack(folder: Path, scale: float) -> Iterator[DeliveryStack]:
     """Start the stack, and measure its first seconds."""
     options = StackOptions(folder, default_partitions=1, gateway_settings=GATEWAY_SETTINGS)
     with embedded_stack(options) as stack:
-        processes = {name: stack.pid(name) for name in stack.supervisor.names}
-        broker = Broker(OURS, tuple(address.port for address in stack.mqtt), processes["gw1"], processes)
+        broker = broker_of(stack)
         cold = deliver(broker, rate=TRICKLE, warm_up=0, seconds=_COLD_SECONDS * scale)
         stack.wait_ready("sink")
         yield DeliveryStack(stack, broker, cold)

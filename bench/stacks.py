@@ -24,6 +24,7 @@ from bench.relay import KafkaRelay
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaConnection
+from kafkaio.topics import partition_count
 
 PARTITIONS = 4
 """Partitions of `tbmq.msg.all`, as in the embedded stack."""
@@ -103,21 +104,14 @@ class SinkStack:
 @contextmanager
 def sink_stack(folder: Path) -> Iterator[SinkStack]:
     """Run the embedded stack's sink on an empty log."""
-    kafka_port, controller_port, store_port = free_ports(3)
-    broker = KafkaBroker(folder / "kafka", kafka_port, controller_port)
-    server = ValkeyServer(folder / "valkey", store_port)
-    shared = KafkaTopics().shared()
-    (persisted,) = (topic for topic in shared if topic.name == KafkaTopics().persisted)
-    with locked_data_folder(folder) as data, Supervisor(data.logs, [data.lock]) as supervisor:
+    with kafka_alone(folder) as alone:
+        server, supervisor = ValkeyServer(folder / "valkey", *free_ports(1)), alone.supervisor
         supervisor.start(server.prepare())
-        supervisor.start(broker.prepare())
         supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
-        supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
-        with topic_administration(broker.bootstrap) as administration:
-            administration.create(shared)
-        supervisor.start(sink_part(data, broker.bootstrap, Sinks(server.url)))
+        supervisor.start(sink_part(alone.data, alone.bootstrap, Sinks(server.url)))
         supervisor.wait_for("sink", sink.STARTED, sink.SECONDS_TO_START)
-        yield SinkStack(broker.bootstrap, server.url, server.data, persisted.partitions, supervisor)
+        partitions = partition_count(alone.bootstrap, KafkaTopics().persisted)
+        yield SinkStack(alone.bootstrap, server.url, server.data, partitions, supervisor)
 
 
 @dataclass(frozen=True)

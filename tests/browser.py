@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from bench.browser import TIMEOUT_MS, log_in, wait_ready
+from tools.browser import TIMEOUT_MS, log_in, wait_ready
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, BrowserContext, Locator, Page

@@ -15,7 +15,6 @@ from hypothesis import HealthCheck, settings
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
-from bench.browser import chromium, running_chromium
 from identity.database import open_database
 from kafkaio import shared_clients
 from kafkaio.clients import new_admin
@@ -25,6 +24,7 @@ from tests.kafkaio.mock_cluster import MockCluster
 from tests.roles import edge_count, placements_of
 from tests.sharing import GroupScheduling, ends_named_group, in_start_order
 from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
+from tools.browser import chromium, running_chromium
 
 # No deadlines: they would measure the machine's load. Every run tries the same examples, unless
 # --hypothesis-profile=explore asks for random ones.

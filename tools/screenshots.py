@@ -23,7 +23,6 @@ from admin.demo.readings import AVAILABLE, first_readings
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress
 from admin.stack.supervisor import Part
-from bench.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_ready
 from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
 from identity.credentials import BasicCredentials
@@ -31,6 +30,7 @@ from identity.database import open_database
 from identity.passwords import hash_password
 from identity.stored_credentials import StoredCredentials
 from identity.users import Users
+from tools.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_ready
 
 PAGES = {
     "clients": "/clients",

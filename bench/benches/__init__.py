@@ -7,10 +7,7 @@ from collections.abc import Callable
 from bench.benches.administration import measure_administration
 from bench.benches.aged_logs import measure_aged_logs
 from bench.benches.applications import measure_applications
-from bench.benches.archive import measure_archive
 from bench.benches.authentication import measure_authentication
-from bench.benches.authorization import measure_authorization
-from bench.benches.backlog import measure_backlog
 from bench.benches.backup import measure_backup
 from bench.benches.connections import measure_connections
 from bench.benches.delivered import measure_delivered, measure_delivered_edges, measure_delivered_fan_in
@@ -19,17 +16,13 @@ from bench.benches.disk import measure_disk
 from bench.benches.distant_kafka import measure_distant_kafka
 from bench.benches.edge_start import measure_edge_start
 from bench.benches.fanout import measure_fanout
-from bench.benches.filters import measure_filters
 from bench.benches.fleet import measure_fleet
 from bench.benches.fleet_growth import measure_fleet_growth
 from bench.benches.gateway_scaling import measure_gateway_scaling
-from bench.benches.hooks import measure_hooks
 from bench.benches.ingest import measure_ingest
 from bench.benches.intake import measure_intake
 from bench.benches.integrations import measure_integrations
-from bench.benches.junk import measure_junk
 from bench.benches.latency import measure_latency
-from bench.benches.observing import measure_observing
 from bench.benches.offline import measure_offline
 from bench.benches.overload import measure_overload
 from bench.benches.payloads import measure_payloads
@@ -47,7 +40,6 @@ from bench.benches.source import measure_source
 from bench.benches.spool import measure_spool
 from bench.benches.stack import measure_stack
 from bench.benches.steadiness import measure_steadiness
-from bench.benches.triggers import measure_triggers
 from bench.environment import Environment
 from bench.figures import Result
 
@@ -75,32 +67,24 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "latency": measure_latency,
     "gateway-scaling": measure_gateway_scaling,
     "remote-edge": measure_remote_edge,
-    "backlog": measure_backlog,
     "connections": measure_connections,
-    "junk": measure_junk,
     "retained": measure_retained,
     "fanout": measure_fanout,
     "ingest": measure_ingest,
-    "observing": measure_observing,
     "router": measure_router,
     "router-failover": measure_router_failover,
     "source": measure_source,
     "payloads": measure_payloads,
     "spool": measure_spool,
     "router-failover-large": measure_router_failover_large,
-    "triggers": measure_triggers,
-    "hooks": measure_hooks,
     "routes": measure_routes,
-    "archive": measure_archive,
     "replay": measure_replay,
     "offline": measure_offline,
     "backup": measure_backup,
     "aged-logs": measure_aged_logs,
     "edge-start": measure_edge_start,
-    "filters": measure_filters,
     "authentication": measure_authentication,
     "presence": measure_presence,
-    "authorization": measure_authorization,
     "administration": measure_administration,
     "applications": measure_applications,
     "disk": measure_disk,
@@ -108,8 +92,19 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
 }
 """All benches by name."""
 
-ALIASES = {"persistent": "delivered", "latency-large": "routes"}
-"""Released names, and the bench that measures the same."""
+ALIASES = {
+    "archive": "replay",
+    "authorization": "authentication",
+    "backlog": "offline",
+    "filters": "routes",
+    "hooks": "router",
+    "junk": "overload",
+    "latency-large": "routes",
+    "observing": "administration",
+    "persistent": "delivered",
+    "triggers": "router",
+}
+"""Released names, and the nearest bench."""
 
 ONLY_BY_NAME = ("fleet", "fleet-growth", "soak")
 """The benches that a run of all leaves out."""

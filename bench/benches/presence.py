@@ -16,7 +16,6 @@ from bench.load.process import LoadError, Measured, run
 from bench.load.visits import VisitsLoad
 from bench.stacks import PARTITIONS, extra_gateways
 from bench.statistics import median
-from bench.turns import cpu, rate
 from edge.client import Client
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
@@ -53,11 +52,11 @@ def measure_presence(environment: Environment) -> Result:
         environment.notify("with a subscriber")  # last, because its route would stay in the router's table
         with _gateway(stack, clients, has_presence=True) as load:
             subscribed = uvloop.run(_with_back_end(load))
-    ratios = [rate(one) / rate(other) for one, other in zip(on, off, strict=True)]
+    ratios = [_rate(one) / _rate(other) for one, other in zip(on, off, strict=True)]
     rates = {
-        "without presence": median(map(rate, off)),
-        "with presence": median(map(rate, on)),
-        "with presence and an APPLICATION that receives it": rate(subscribed),
+        "without presence": median(map(_rate, off)),
+        "with presence": median(map(_rate, on)),
+        "with presence and an APPLICATION that receives it": _rate(subscribed),
     }
     rounds = "rounds: " + ", ".join(f"{one:.2f}" for one in ratios)
     result.figures = [
@@ -66,7 +65,7 @@ def measure_presence(environment: Environment) -> Result:
         *(
             Figure(
                 f"the gateway's CPU {name} presence",
-                median(cpu(one, "gateway") for one in of) * 1e6,
+                median(one["cpu"]["gateway"] / one["messages"] for one in of) * 1e6,
                 "µs/client",
             )
             for name, of in (("without", off), ("with", on))
@@ -111,3 +110,7 @@ async def _with_back_end(load: VisitsLoad) -> Measured:
     finally:
         back_end.drop()
     return measured
+
+
+def _rate(measured: Measured) -> float:
+    return float(measured["messages"] / measured["seconds"])

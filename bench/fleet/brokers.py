@@ -22,15 +22,13 @@ from admin.stack.ports import LOOPBACK, require_free
 from admin.stack.supervisor import Part
 from bench.brokers import MOSQUITTO, mosquitto
 from bench.certificates import write_certificates
+from bench.credentials import password_file, password_settings
 from bench.fleet.links import PREFERRED_SOURCE, Listeners
-from bench.fleet.options import PasswordHash, Variant
-from bench.fleet.passwords import hashes_of, write_password_file
+from bench.fleet.options import Variant
+from bench.fleet.passwords import hashes_of, password_of
 from bench.load.process import ROOT
 from bench.processes import name_of
 from bench.up import running_up
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.stored_credentials import StoredCredentials
 
 _GATEWAYS = 2
 _FIXED_PORTS = range(12_000, 16_000)
@@ -89,9 +87,7 @@ class StackBroker(FleetBroker):
         settings = {"SLUICEMQ_PREFERRED_CLIENTS": PREFERRED_SOURCE}
         authority = None
         if variant.hashing:
-            url = f"sqlite:///{folder / 'identity.db'}"
-            _store_users(url, users, variant.hashing)
-            settings |= {"SLUICEMQ_DATABASE": url, "SLUICEMQ_AUTH_PROVIDERS": "basic"}
+            settings |= password_settings(folder, hashes_of(users, variant.hashing))
         if variant.transport == "tls":
             files = write_certificates(folder)
             settings |= {"LISTENER_SSL_ENABLED": "true", "LISTENER_SSL_PEM_CERT": str(files.broker)}
@@ -178,8 +174,7 @@ class MosquittoBroker(FleetBroker):
         super().__init__(folder)
         lines, authority = ["allow_anonymous true"], None
         if variant.hashing:
-            write_password_file(folder / "passwords", users)
-            lines = [f"password_file {folder / 'passwords'}"]
+            lines = [password_file(folder, {user: password_of(user) for user in users})]
         if variant.transport == "tls":
             files = write_certificates(folder)
             lines += [f"certfile {files.broker}", f"keyfile {files.broker}"]
@@ -214,17 +209,6 @@ def export_commit(commit: str, folder: Path) -> Path:
     with tarfile.open(fileobj=BytesIO(done.stdout)) as archive:
         archive.extractall(folder)  # noqa: S202 - our own history  # nosec B202
     return folder
-
-
-def _store_users(url: str, users: Sequence[str], algorithm: PasswordHash) -> None:
-    hashes = hashes_of(users, algorithm)
-    database = open_database(url)
-    try:
-        StoredCredentials(database).put(
-            [BasicCredentials(name=user, username=user, password_hash=hashes[user]) for user in users]
-        )
-    finally:
-        database.close()
 
 
 def _consecutive_ports(count: int) -> list[int]:

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import hashlib
-import os
-from base64 import b64encode
 from collections.abc import Sequence
-from pathlib import Path
 
 import bcrypt
 
+from bench.credentials import mosquitto_hash
 from bench.fleet.options import PasswordHash
 
 _COMMON_PART = "a fleet's password".ljust(72, ".")
@@ -17,7 +14,6 @@ _COMMON_PART = "a fleet's password".ljust(72, ".")
 broker remembers a check by the whole password: no client's check spares another's.
 """
 _BCRYPT_COST = 8  # three quarters of the CPU time of SluiceMQ's own Argon2id hashes; 9 would take more
-_PBKDF2_ITERATIONS, _SALT_BYTES = 101, 12  # as in mosquitto_passwd
 
 
 def password_of(user: str) -> str:
@@ -30,15 +26,4 @@ def hashes_of(users: Sequence[str], algorithm: PasswordHash) -> dict[str, str]:
     if algorithm == "bcrypt":
         hashed = bcrypt.hashpw(_COMMON_PART.encode(), bcrypt.gensalt(_BCRYPT_COST))
         return dict.fromkeys(users, hashed.decode())
-    return {user: _pbkdf2_hash(password_of(user)) for user in users}
-
-
-def write_password_file(file: Path, users: Sequence[str]) -> None:
-    """Write Mosquitto's `password_file`."""
-    file.write_text("".join(f"{user}:{hashed}\n" for user, hashed in hashes_of(users, "pbkdf2").items()))
-
-
-def _pbkdf2_hash(password: str) -> str:
-    salt = os.urandom(_SALT_BYTES)
-    digest = hashlib.pbkdf2_hmac("sha512", password.encode(), salt, _PBKDF2_ITERATIONS)
-    return f"$7${_PBKDF2_ITERATIONS}${b64encode(salt).decode()}${b64encode(digest).decode()}"
+    return {user: mosquitto_hash(password_of(user)) for user in users}

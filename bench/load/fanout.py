@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from bench.load.client import RawClient, open_client, publish_bytes
 from bench.load.process import Measured, main
-from bench.load.recording import Recording
+from bench.load.recording import record
 
 _TIMEOUT_SECONDS = 5.0
 """Seconds without a delivery before in-flight messages count as lost; a rollover may take one or two."""
@@ -98,11 +98,10 @@ async def measure(load: FanoutLoad) -> Measured:
     fan = Fan(load)
     await fan.start()
     await asyncio.sleep(load.warm_up)
-    recording = Recording(load.watch, lambda: fan.deliveries)
+    recording = asyncio.create_task(record(load.watch, lambda: fan.deliveries, load.seconds))
     moved_at, seen = time.monotonic(), fan.deliveries
-    while recording.seconds < load.seconds:
+    while not recording.done():
         await asyncio.sleep(0.1)
-        recording.note()
         if fan.deliveries != seen:
             moved_at, seen = time.monotonic(), fan.deliveries
         elif time.monotonic() - moved_at > _TIMEOUT_SECONDS:
@@ -112,7 +111,7 @@ async def measure(load: FanoutLoad) -> Measured:
     await asyncio.sleep(0.5)
     fan.close()
     await asyncio.sleep(0.2)
-    return recording.measured() | {"lost": fan.lost, "moments": recording.samples}
+    return recording.result() | {"lost": fan.lost}
 
 
 if __name__ == "__main__":

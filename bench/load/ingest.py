@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from bench.load.client import PUBACK_BYTES, RawClient, connect_bytes, publish_bytes
 from bench.load.process import Measured, main
-from bench.load.recording import Recording
+from bench.load.recording import record
 
 
 @dataclass(frozen=True)
@@ -124,20 +124,19 @@ async def connected_publishers(load: IngestLoad) -> list[Publisher]:
 
 
 async def measure(load: IngestLoad) -> Measured:
-    """Publish for the given time. The result includes the progress samples."""
+    """Publish for the given time."""
     publishers = await connected_publishers(load)
     for publisher in publishers:
         publisher.begin()
     await asyncio.sleep(load.warm_up)
-    recording = Recording(load.watch, lambda: sum(p.acknowledged for p in publishers))
-    await recording.go_on(load.seconds)
+    measured = await record(load.watch, lambda: sum(one.acknowledged for one in publishers), load.seconds)
     for publisher in publishers:
         publisher.stop()
     await asyncio.sleep(0.5)  # let the in-flight messages complete before disconnecting
     for publisher in publishers:
         publisher.close()
     await asyncio.sleep(0.1)
-    return recording.measured() | {"moments": recording.samples}
+    return measured
 
 
 if __name__ == "__main__":

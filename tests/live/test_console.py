@@ -14,9 +14,9 @@ from playwright.sync_api import Browser, expect
 
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
-from bench.browser import TIMEOUT_MS
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
+from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)

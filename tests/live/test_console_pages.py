@@ -16,10 +16,10 @@ from admin.console.navigation import MENU
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from bench.browser import TIMEOUT_MS
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
 from tests.stores.servers import eventually
+from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)

@@ -130,7 +130,7 @@ async def test_junk_connections_do_not_affect_others(
     gw2: MqttAddress,
     topic: str,
 ) -> None:
-    """500 junk connections to the healthy client's gateway. The `junk` benchmark measures its latency."""
+    """500 junk connections to the healthy client's gateway."""
     healthy, elsewhere = await connect(gw1), await connect(gw2)
     await healthy.subscribe(topic, qos=1)
     pids = [stack.pid(part) for part in (gw1.node, gw2.node)]

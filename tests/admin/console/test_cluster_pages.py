@@ -7,9 +7,9 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from bench.browser import TIMEOUT_MS
 from identity.roles import UserRole
 from tests.admin.console.conftest import Visit
+from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)

@@ -6,13 +6,13 @@ import pytest
 from playwright.sync_api import expect
 
 from admin.console.navigation import MENU
-from bench.browser import TIMEOUT_MS
 from identity.block_list import Block, Subject
 from identity.blocked import BlockedClients
 from identity.imports.credentials_file import read_credentials
 from identity.roles import UserRole
 from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import Console, Visit
+from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)

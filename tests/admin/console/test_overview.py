@@ -4,8 +4,8 @@ import pytest
 from playwright.sync_api import expect
 
 from admin.console.pages.overview import REFRESH_SECONDS
-from bench.browser import TIMEOUT_MS
 from identity.roles import UserRole
+from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)

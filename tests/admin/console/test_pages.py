@@ -8,12 +8,12 @@ from importlib.metadata import version
 import pytest
 from playwright.sync_api import expect
 
-from bench.browser import TIMEOUT_MS
 from identity.answers import Rules
 from identity.credentials import X509Credentials
 from identity.roles import UserRole
 from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import PASSWORD, Console, Visit
+from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)
