@@ -11,7 +11,8 @@ from admin.stack.gateway import MqttAddress
 from bench.aged_logs import BATCH, PARTITIONS, UPDATES, age, seconds_to_consume, uncompacted, write
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
-from bench.load.client import RawClient, open_client, publish_bytes
+from bench.load import packets
+from bench.load.client import Client, open_client
 from bench.stacks import KafkaAlone, kafka_alone
 from bench.statistics import median
 from contracts.kafka_topics import KafkaTopics
@@ -109,7 +110,7 @@ def _restart(stack: KafkaAlone, topics: KafkaTopics) -> Restart:
 
 async def _use(address: MqttAddress, kafka: Kafka, topics: KafkaTopics, source: bytes) -> tuple[float, ...]:
     listening_at = time.monotonic()
-    clients: list[RawClient] = await asyncio.gather(
+    clients: list[Client] = await asyncio.gather(
         *(open_client(address.host, address.port, name) for name in _one_per_partition("worker-{}"))
     )
     connected_at = time.monotonic()
@@ -117,7 +118,7 @@ async def _use(address: MqttAddress, kafka: Kafka, topics: KafkaTopics, source: 
     await asyncio.gather(
         *(client.subscribed(group, 0) for client, group in zip(clients, groups, strict=True))
     )
-    expected = clients[0].received + len(publish_bytes(_TOPIC, _PAYLOAD))
+    expected = clients[0].received + len(packets.publish(_TOPIC, _PAYLOAD, qos=0))
     routed = [
         (
             group.encode(),

@@ -7,10 +7,10 @@ import time
 from collections import deque
 from dataclasses import dataclass
 
-from bench.fleet import packets
-from bench.fleet.client import Attempts, Client, Retries
 from bench.fleet.devices import KEY_BYTES, PAYLOAD_BYTES, Fleet
 from bench.fleet.links import PREFERRED_SOURCE
+from bench.fleet.retrying import Attempts, Retries, RetryingClient
+from bench.load import packets
 
 CLIENT_ID, VISITOR_ID = "backend", "backend-visitor"
 _RETRIES = Retries(pause=(0.2, 0.5))
@@ -27,7 +27,7 @@ class _Command:
     size: int
 
 
-class Backend(Client):
+class Backend(RetryingClient):
     """A persistent session that reconnects quickly, and then resends its unacknowledged commands."""
 
     def __init__(self, fleet: Fleet) -> None:
@@ -101,7 +101,7 @@ class Backend(Client):
             self._send_commands()
 
 
-class Visitor(Client):
+class Visitor(RetryingClient):
     """Another backend, which connects again and again to show how long that takes."""
 
     def __init__(self, fleet: Fleet) -> None:

@@ -17,10 +17,10 @@ from dataclasses import asdict, dataclass, field, replace
 
 import uvloop
 
-from bench.fleet import packets
-from bench.fleet.client import Attempts, Client, Retries
 from bench.fleet.links import Listeners
+from bench.fleet.retrying import Attempts, Retries, RetryingClient
 from bench.fleet.waiting import until
+from bench.load import packets
 from bench.load.process import ROOT, LoadError
 from bench.statistics import percentile
 
@@ -63,7 +63,7 @@ class _Period:
     wills: int = 0
 
 
-class _Member(Client):
+class _Member(RetryingClient):
     def __init__(self, pair: _Pair, client_id: str, listeners: Listeners, *filters: str) -> None:
         super().__init__(pair.prefix + client_id, listeners, Retries(pause=(0.2, 0.5)), Attempts())
         self.is_ready = False

@@ -12,10 +12,10 @@ import time
 from collections import defaultdict
 from dataclasses import replace
 
-from bench.fleet import packets
-from bench.fleet.client import Attempts, Client, Retries
 from bench.fleet.links import Listeners
 from bench.fleet.options import VARIANTS, Variant
+from bench.fleet.retrying import Attempts, Retries, RetryingClient
+from bench.load import packets
 
 ONLINE = b"online"
 KEY_BYTES = 12
@@ -30,7 +30,7 @@ def client_ids(name: str, size: int, first: int = 0) -> list[str]:
     return [f"{name}-{number}" for number in range(first, first + size)]
 
 
-class Device(Client):
+class Device(RetryingClient):
     """It is in once the SUBSCRIBE and the status that follow each CONNACK are acknowledged."""
 
     def __init__(self, fleet: Fleet, number: int, client_id: str) -> None:

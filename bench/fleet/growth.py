@@ -16,12 +16,12 @@ import uvloop
 from bench.administration import administration
 from bench.fleet.backend import Backend
 from bench.fleet.brokers import StackBroker
-from bench.fleet.client import Retries
 from bench.fleet.devices import Fleet
 from bench.fleet.options import Variant
 from bench.fleet.outcomes import RunOutcome
 from bench.fleet.phases import FLEET, Schedule, run_phases
 from bench.fleet.pinger import Pinger
+from bench.fleet.retrying import Retries
 from bench.fleet.stored import TOPICS, store_fleet
 from bench.fleet.waiting import until
 from bench.processes import resident_bytes, tree_resident_bytes

@@ -9,10 +9,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import cast
 
-from bench.fleet import packets, websocket
+from bench.fleet import websocket
 from bench.fleet.options import Transport
+from bench.load.client import Client
 
 _RECORD_BYTES = 16_384
 HOST = "127.0.0.1"
@@ -39,31 +39,29 @@ class Listeners:
         return ssl.create_default_context(cafile=self.authority) if self.transport == "tls" else None
 
 
-class Link(asyncio.Protocol):
+class Link(Client):
     """Sends a CONNECT as soon as it can, and passes on what arrives."""
 
     def __init__(
         self, connect: bytes, on_packet: Callable[[int, bytes], None], on_lost: Callable[[], None]
     ) -> None:
         """`on_packet` gets each packet's first byte and body. Neither callback is called after `abort`."""
+        super().__init__()
+        self.hand_over()
         self._connect = connect
         self._on_packet = on_packet
         self._on_lost = on_lost
-        self._transport: asyncio.Transport | None = None
         self._is_ended = False
-        self._partial_packet = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Begin, unless the client has given up meanwhile."""
-        self._transport = cast(asyncio.Transport, transport)
+        super().connection_made(transport)
         if self._is_ended:
-            self._transport.abort()
+            self.abort()
         else:
             self._begin()
 
-    def data_received(self, data: bytes) -> None:
-        """Pass on the whole packets."""
-        found, self._partial_packet = packets.split(self._partial_packet + data)
+    def _packets_received(self, found: list[tuple[int, bytes]]) -> None:
         for first_byte, body in found:
             if not self._is_ended:
                 self._on_packet(first_byte, body)
@@ -89,8 +87,8 @@ class Link(asyncio.Protocol):
         self._write(self._connect)
 
     def _write(self, data: bytes) -> None:
-        if self._transport is not None and not self._transport.is_closing():
-            self._transport.write(data)
+        if self.is_open:
+            self.write(data)
 
 
 class Distance(asyncio.Protocol):

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from bench.figures import number
 from bench.fleet.bystander import Experience
-from bench.fleet.client import Attempts
+from bench.fleet.retrying import Attempts
 
 
 @dataclass(frozen=True)

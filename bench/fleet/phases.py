@@ -13,11 +13,11 @@ from bench.fleet import backend, bystander, statuses
 from bench.fleet.backend import Backend
 from bench.fleet.brokers import FleetBroker, StackBroker
 from bench.fleet.bystander import Bystander, running_bystander
-from bench.fleet.client import Attempts, Retries
 from bench.fleet.cpu import ComponentCpu
 from bench.fleet.devices import PAYLOAD_BYTES, Fleet, client_ids
 from bench.fleet.options import VARIANTS, Variant
 from bench.fleet.outcomes import PhaseOutcome, RunOutcome
+from bench.fleet.retrying import Attempts, Retries
 from bench.fleet.statuses import wrong_statuses
 from bench.fleet.waiting import until
 from bench.load.process import LoadError

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import time
 
-from bench.fleet import packets
-from bench.fleet.client import Attempts, Client, Retries
 from bench.fleet.links import Listeners
+from bench.fleet.retrying import Attempts, Retries, RetryingClient
+from bench.load import packets
 
 _PAUSE = 0.05  # seconds; a stall seems up to this much shorter
 
 
-class Pinger(Client):
+class Pinger(RetryingClient):
     """Sends one PINGREQ after the other."""
 
     def __init__(self, port: int) -> None:

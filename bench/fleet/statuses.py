@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from bench.fleet import packets
-from bench.fleet.client import Attempts, Client, Retries
 from bench.fleet.devices import ONLINE, Fleet
+from bench.fleet.retrying import Attempts, Retries, RetryingClient
 from bench.fleet.waiting import until
+from bench.load import packets
 
 CLIENT_ID = "statuses"
 
 
-class StatusWatcher(Client):
+class StatusWatcher(RetryingClient):
     """A clean session that subscribes to every status of a fleet."""
 
     def __init__(self, fleet: Fleet, client_id: str = CLIENT_ID) -> None:

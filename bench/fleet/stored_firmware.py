@@ -15,10 +15,10 @@ from bench.figures import Figure, at_most
 from bench.fleet.backend import Backend
 from bench.fleet.brokers import StackBroker
 from bench.fleet.bystander import running_bystander
-from bench.fleet.client import Retries
 from bench.fleet.devices import Fleet
 from bench.fleet.options import Variant
 from bench.fleet.phases import CHUNK_BYTES, FLEET
+from bench.fleet.retrying import Retries
 from bench.fleet.stored import store_fleet
 from bench.fleet.waiting import until
 

@@ -8,9 +8,9 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 
 from bench.fleet.bystander import Experience, running_bystander
-from bench.fleet.client import Attempts, Retries
 from bench.fleet.devices import Fleet
 from bench.fleet.links import Listeners
+from bench.fleet.retrying import Attempts, Retries
 from bench.fleet.statuses import StatusWatcher, wrong_statuses
 from bench.fleet.waiting import until
 from bench.load.connections import allow_files

@@ -10,13 +10,11 @@ from typing import Any
 
 import psutil
 
-from bench.load.client import RawClient, open_client, publish_bytes
+from bench.load import packets
+from bench.load.client import Client, open_client
 from bench.load.connections import allow_files
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter, resident_bytes
-from edge.mqtt.packets import PubAck
-from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.writing import write_packet
 
 _SOURCES = 4
 """Loopback addresses to connect from, as in `connections`."""
@@ -40,18 +38,15 @@ class ApplicationsLoad:
     """Sent sequentially, each to a different application."""
 
 
-class Application(RawClient):
-    """A client that acknowledges each message and records its arrival time."""
+class Application(Client):
+    """A client that records when a message arrives."""
 
     def __init__(self) -> None:
-        super().__init__(self._take)
+        super().__init__()
+        self.on_message = self._take
         self.came: asyncio.Future[float] | None = None
 
-    def _take(self, read: memoryview) -> None:
-        # One small PUBLISH at QoS 1, whole: header, length, topic, packet identifier, payload.
-        topic_bytes = int.from_bytes(read[2:4], "big")
-        packet_id = int.from_bytes(read[4 + topic_bytes : 6 + topic_bytes], "big")
-        self.write(write_packet(PubAck(packet_id), ProtocolVersion.V3_1_1))
+    def _take(self, _payload: bytes) -> None:
         if self.came is not None and not self.came.done():
             self.came.set_result(time.perf_counter())
 
@@ -109,7 +104,7 @@ async def _latencies(load: ApplicationsLoad, clients: dict[int, Application]) ->
         client = clients[number]
         client.came = asyncio.get_running_loop().create_future()
         sent_at = time.perf_counter()
-        publisher.write(publish_bytes(_topic(number), b"x" * 64, 1, 1))
+        publisher.write(packets.publish(_topic(number), b"x" * 64))
         latencies.append(await asyncio.wait_for(client.came, 60.0) - sent_at)
     publisher.close()
     return latencies

@@ -7,7 +7,8 @@ import os
 import time
 from dataclasses import dataclass, field
 
-from bench.load.client import forget_session, open_client, publish_bytes, subscribe_bytes
+from bench.load import packets
+from bench.load.client import forget_session, open_client
 from bench.load.inbox import Inbox
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter
@@ -43,11 +44,11 @@ async def measure(load: BurstLoad) -> Measured:
     for topic in topics:
         client = await open_client(load.host, load.publish_port, f"burst-{os.getpid()}-{topic[-1]}")
         payload = bytes(load.payload)
-        publishers.append((client, b"".join(publish_bytes(topic, payload, 1, n + 1) for n in range(each))))
+        publishers.append((client, b"".join(packets.publish(topic, payload, n + 1) for n in range(each))))
     meter = CpuMeter(load.watch | {"generator": os.getpid()})
     began_at = time.monotonic()
-    for client, packets in publishers:
-        client.write(packets)
+    for client, burst in publishers:
+        client.write(burst)
     try:
         await asyncio.wait_for(subscriber.complete, load.timeout)
     except TimeoutError:
@@ -74,7 +75,7 @@ class BurstSubscriber(Inbox):
     async def subscribe(self, filter: str) -> None:
         """Subscribe and wait for the SUBACK. No other packet may arrive meanwhile."""
         self._granted = asyncio.get_running_loop().create_future()
-        self.client.write(subscribe_bytes(filter, 1))
+        self.client.write(packets.subscribe(filter))
         await asyncio.wait_for(self._granted, 30.0)
 
     def take(self, data: memoryview) -> None:

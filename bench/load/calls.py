@@ -7,13 +7,11 @@ import itertools
 import os
 import time
 
-from bench.load.client import V4, forget_session, publish_bytes, subscribe_bytes
-from bench.load.deliveries import connect
+from bench.load import packets
+from bench.load.client import answering_client, forget_session
 from bench.load.process import Measured
 from bench.statistics import median
-from edge.mqtt.packets import Unsubscribe
 from edge.mqtt.protocol import MAXIMUM_PACKET_ID
-from edge.mqtt.writing import write_packet
 
 _DRAIN_SECONDS = 120.0
 
@@ -21,27 +19,26 @@ _DRAIN_SECONDS = 120.0
 async def calls(host: str, ports: tuple[int, ...], rate: int, seconds: float) -> Measured:
     """A persistent caller subscribes and asks in one write, and unsubscribes at the reply from another node."""
     name, ids = f"calls{os.urandom(3).hex()}", itertools.cycle(range(1, MAXIMUM_PACKET_ID))
-    caller = await connect(host, ports[0], name, clean=False)
-    responder = await connect(host, ports[-1], f"{name}r")
-    await responder.request(subscribe_bytes(f"{name}/request", 1), 1)
+    caller = await answering_client(host, ports[0], name, clean=False)
+    responder = await answering_client(host, ports[-1], f"{name}r", f"{name}/request")
     count, asked_at, latencies = round(rate * seconds), dict[bytes, float](), list[float]()
     finished = asyncio.get_running_loop().create_future()
 
     def answered(topic: bytes) -> None:
         latencies.append(time.perf_counter() - asked_at[topic])
-        caller.transport.write(write_packet(Unsubscribe(next(ids), (topic.decode(),)), V4))
+        caller.write(packets.unsubscribe(topic.decode(), next(ids)))
         if len(latencies) == count:
             finished.set_result(None)
 
     caller.on_message = answered
-    responder.on_message = lambda to: responder.transport.write(publish_bytes(to.decode(), to, 1, next(ids)))
+    responder.on_message = lambda to: responder.write(packets.publish(to.decode(), to, next(ids)))
     began_at = time.perf_counter()
     for number in range(count):
         await asyncio.sleep(began_at + number / rate - time.perf_counter())
         topic = f"{name}/reply/{number}"
         asked_at[topic.encode()] = time.perf_counter()
-        request = publish_bytes(f"{name}/request", topic.encode(), 1, next(ids))
-        caller.transport.write(subscribe_bytes(topic, 1, next(ids)) + request)
+        request = packets.publish(f"{name}/request", topic.encode(), next(ids))
+        caller.write(packets.subscribe(topic, packet_id=next(ids)) + request)
     await asyncio.wait([finished], timeout=_DRAIN_SECONDS)
     caller.close()
     responder.close()
@@ -53,7 +50,7 @@ async def lone_connects(host: str, ports: tuple[int, ...], seconds: float) -> Me
     """Each client connects when the one before it has left."""
     deadline, latencies = time.perf_counter() + seconds, []
     while (began_at := time.perf_counter()) < deadline:
-        client = await connect(host, ports[0], os.urandom(6).hex())
+        client = await answering_client(host, ports[0], os.urandom(6).hex())
         latencies.append(time.perf_counter() - began_at)
         client.close()
     return {"p50": median(latencies), "missing": 0}

@@ -1,4 +1,4 @@
-"""A raw MQTT client that writes pre-encoded packets and counts the bytes it receives."""
+"""The MQTT 3.1.1 client of the loads. It writes prepared packets, and reads no more than a load needs."""
 
 from __future__ import annotations
 
@@ -6,87 +6,56 @@ import asyncio
 from collections.abc import Callable
 from typing import cast
 
-from edge.mqtt.packets import Connect, Disconnect, Publish, Subscribe, Subscription
-from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.writing import write_packet
+from bench.load import packets
 
-V4 = ProtocolVersion.V3_1_1
-CONNACK_BYTES = 4
-PUBACK_BYTES = 4
-KEEP_ALIVE = 1_200
-"""Seconds; longer than any bench, so no generator has to ping."""
+_ANSWERS = {packets.PUBREC: b"\x62\x02", packets.PUBREL: b"\x70\x02"}
+_SUBACK_BYTES = 5
+_SECONDS_TO_ANSWER = 60.0
 
 
-def connect_bytes(
-    client_id: str, clean: bool = True, user_name: str | None = None, password: str | None = None
-) -> bytes:
-    """A CONNECT for a clean or persistent session, with optional credentials."""
-    secret = None if password is None else password.encode()
-    packet = Connect(
-        client_id, V4, clean_start=clean, keep_alive=KEEP_ALIVE, user_name=user_name, password=secret
-    )
-    return write_packet(packet, V4)
-
-
-def is_accepted(connack: bytes) -> bool:
-    """Whether a CONNACK accepts the client, regardless of Session Present."""
-    return len(connack) >= CONNACK_BYTES and connack[:2] == b"\x20\x02" and connack[3] == 0
-
-
-def subscribe_bytes(filter: str, qos: int, packet_id: int = 1) -> bytes:
-    """A SUBSCRIBE to one filter."""
-    return write_packet(Subscribe(packet_id, (Subscription(filter, qos),)), V4)
-
-
-def publish_bytes(topic: str, payload: bytes, qos: int = 0, packet_id: int = 0) -> bytes:
-    """A PUBLISH."""
-    return write_packet(Publish(topic, payload, qos, packet_id=packet_id), V4)
-
-
-DISCONNECT_BYTES = write_packet(Disconnect(), V4)
-
-
-class RawClient(asyncio.BufferedProtocol):
-    """One connection. All clients in a process share a read buffer, since none retains its contents."""
-
-    _buffer = bytearray(256 << 10)
-    _view = memoryview(_buffer)
+class Client(asyncio.Protocol):
+    """One connection. It only counts the bytes that it receives, until `hand_over` is called."""
 
     def __init__(self, on_bytes: Callable[[memoryview], None] | None = None) -> None:
-        """After `hand_over`, `on_bytes` is called with each read. The buffer is reused when it returns."""
+        """`on_bytes` replaces the parser, for a load whose packets all have one size."""
         self.received = 0
         """Bytes read so far."""
+        self.on_message: Callable[[bytes], None] = lambda _payload: None
+        self.on_completed: Callable[[], None] = lambda: None
+        """Called for each PUBACK and PUBCOMP."""
         self._on_bytes = on_bytes
         self._transport: asyncio.Transport | None = None
         self._waiting: tuple[int, asyncio.Future[None]] | None = None
         self._is_handed_over = False
-        self._head = bytearray()
+        self._answer = self._partial_packet = b""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it can write."""
+        return self._transport is not None and not self._transport.is_closing()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Keep the transport."""
         self._transport = cast(asyncio.Transport, transport)
 
-    def get_buffer(self, sizehint: int) -> bytearray:  # noqa: ARG002 - asyncio's signature
-        """The shared read buffer."""
-        return self._buffer
-
-    def buffer_updated(self, nbytes: int) -> None:
-        """Count the received bytes, and pass them on or wake the waiter."""
-        self.received += nbytes
-        if self._is_handed_over and self._on_bytes is not None:
-            self._on_bytes(self._view[:nbytes])
-            return
-        if len(self._head) < CONNACK_BYTES:
-            self._head += self._view[:nbytes]
-        if self._waiting is not None and self.received >= self._waiting[0]:
-            waiting, self._waiting = self._waiting[1], None
-            if not waiting.done():
-                waiting.set_result(None)
+    def data_received(self, data: bytes) -> None:
+        """Count the bytes, and wake the waiter or pass them on."""
+        self.received += len(data)
+        if not self._is_handed_over:
+            if len(self._answer) < _SUBACK_BYTES:
+                self._answer += data
+            if self._waiting and self.received >= self._waiting[0] and not self._waiting[1].done():
+                self._waiting[1].set_result(None)
+        elif self._on_bytes:
+            self._on_bytes(memoryview(data))
+        else:
+            found, self._partial_packet = packets.split(self._partial_packet + data)
+            self._packets_received(found)
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Fail any pending wait."""
         self._transport = None
-        if self._waiting is not None and not self._waiting[1].done():
+        if self._waiting and not self._waiting[1].done():
             self._waiting[1].set_exception(exc or ConnectionResetError("the broker closed the connection"))
 
     def write(self, data: bytes) -> None:
@@ -104,30 +73,49 @@ class RawClient(asyncio.BufferedProtocol):
 
     async def connected(self, client_id: str, clean: bool = True) -> None:
         """Send CONNECT and wait for a CONNACK that accepts it."""
-        await self.log_in(connect_bytes(client_id, clean))
+        await self.log_in(packets.connect(client_id, clean=clean))
 
     async def log_in(self, connect: bytes, seconds: float = 30.0) -> None:
-        """Like `connected`, with a pre-encoded CONNECT and a timeout."""
-        self.write(connect)
-        await self.received_bytes(CONNACK_BYTES, seconds)
-        if not is_accepted(bytes(self._head)):
-            raise ConnectionRefusedError(f"the broker refused a client: {self._head.hex()}")
+        """Like `connected`, with a prepared CONNECT and a timeout."""
+        if not packets.is_accepted(answer := await self._ask(connect, packets.CONNACK_BYTES, seconds)):
+            raise ConnectionRefusedError(f"the broker refused a client: {answer.hex()}")
 
     async def subscribed(self, filter: str, qos: int, packet_id: int = 1) -> None:
-        """Send SUBSCRIBE and wait for the SUBACK. No other packet may arrive meanwhile."""
-        wanted = self.received + 5  # fixed header, packet identifier, one return code
-        self.write(subscribe_bytes(filter, qos, packet_id))
-        await self.received_bytes(wanted)
+        """Send SUBSCRIBE and wait for a SUBACK that grants it. No other packet may arrive meanwhile."""
+        subscribe = packets.subscribe(filter, qos=qos, packet_id=packet_id)
+        if (answer := await self._ask(subscribe, _SUBACK_BYTES, _SECONDS_TO_ANSWER))[-1] != qos:
+            raise ConnectionRefusedError(f"the broker refused a subscription: {answer.hex()}")
 
     def hand_over(self) -> None:
-        """Pass all further reads to `on_bytes`."""
+        """Pass all further reads to `on_bytes`. Without it, complete the QoS flows and call the callbacks."""
         self._is_handed_over = True
 
     def close(self) -> None:
         """Send DISCONNECT and close."""
         if self._transport is not None:
-            self._transport.write(DISCONNECT_BYTES)
+            self._transport.write(packets.DISCONNECT)
             self._transport.close()
+
+    async def _ask(self, packet: bytes, answer_bytes: int, seconds: float) -> bytes:
+        self._answer = b""
+        self.write(packet)
+        await self.received_bytes(self.received + answer_bytes, seconds)
+        return self._answer[:answer_bytes]
+
+    def _packets_received(self, found: list[tuple[int, bytes]]) -> None:
+        answers = []
+        for first_byte, body in found:
+            kind = first_byte >> 4
+            if kind == packets.PUBLISH:
+                _, payload, answer = packets.read_publish(first_byte, body)
+                answers.append(answer)
+                self.on_message(payload)
+            elif kind in (packets.PUBACK, packets.PUBCOMP):
+                self.on_completed()
+            elif kind in _ANSWERS:
+                answers.append(_ANSWERS[kind] + body)
+        if answers:
+            self.write(b"".join(answers))
 
 
 async def open_client(
@@ -136,11 +124,21 @@ async def open_client(
     client_id: str,
     on_bytes: Callable[[memoryview], None] | None = None,
     clean: bool = True,
-) -> RawClient:
-    """Connect a client."""
-    loop = asyncio.get_running_loop()
-    _, client = await loop.create_connection(lambda: RawClient(on_bytes), host, port)
-    await client.connected(client_id, clean)
+) -> Client:
+    """A client that has its CONNACK."""
+    _, client = await asyncio.get_running_loop().create_connection(lambda: Client(on_bytes), host, port)
+    await client.log_in(packets.connect(client_id, clean=clean), _SECONDS_TO_ANSWER)
+    return client
+
+
+async def answering_client(
+    host: str, port: int, client_id: str, filter: str | None = None, *, qos: int = 1, clean: bool = True
+) -> Client:
+    """A client that completes the QoS flows, and has subscribed to the filter if there is one."""
+    client = await open_client(host, port, client_id, clean=clean)
+    if filter:
+        await client.subscribed(filter, qos)
+    client.hand_over()
     return client
 
 

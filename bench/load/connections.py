@@ -8,7 +8,7 @@ import resource
 import time
 from dataclasses import dataclass
 
-from bench.load.client import RawClient
+from bench.load.client import Client
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter, resident_bytes
 
@@ -37,14 +37,14 @@ async def measure(load: ConnectionsLoad) -> Measured:
     allow_files(load.connections + 100)
     before = resident_bytes(load.pid)
     meter = CpuMeter({"broker": load.pid, "generator": os.getpid()})
-    clients: list[RawClient] = []
+    clients: list[Client] = []
     numbers = iter(range(load.connections))
 
     async def connect() -> None:
         loop = asyncio.get_running_loop()
         for number in numbers:
             source = source_address(number)
-            _, client = await loop.create_connection(RawClient, load.host, load.port, local_addr=source)
+            _, client = await loop.create_connection(Client, load.host, load.port, local_addr=source)
             await client.connected(f"idle-{os.getpid()}-{number}", clean=not load.is_persistent)
             clients.append(client)
 

@@ -10,15 +10,15 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import TypeVar, cast
+from typing import TypeVar
 
-from bench.load.client import DISCONNECT_BYTES, connect_bytes, forget_session, publish_bytes, subscribe_bytes
+from bench.load import packets
+from bench.load.client import Client, answering_client, forget_session
 from bench.load.connections import allow_files
 from bench.load.process import Measured, main
 from bench.processes import tree_cpu_seconds
 from bench.statistics import percentile
-from edge.mqtt.framing import Framer
-from edge.mqtt.protocol import MAXIMUM_PACKET_ID, PacketType
+from edge.mqtt.protocol import MAXIMUM_PACKET_ID
 
 APPLICATION_PREFIX = "app"
 """The broker must treat client ids with this prefix as APPLICATIONs."""
@@ -28,8 +28,6 @@ _TICK = 0.002  # seconds between rounds of writes
 _DRAIN_SECONDS = 30.0
 _CONNECTING = 200  # clients at a time
 _SHARE_MEMBERS = 4
-_ANSWERS = {PacketType.PUBREC: b"\x62\x02", PacketType.PUBREL: b"\x70\x02"}
-_PUBLISH_ANSWERS = {1: b"\x40\x02", 2: b"\x50\x02"}
 
 Item = TypeVar("Item")
 Requests = Callable[[], Counter[str]]
@@ -63,67 +61,13 @@ class DeliveriesLoad:
     """Part of each client id; by default a new one."""
 
 
-class Client(asyncio.Protocol):
-    """An MQTT 3.1.1 client that completes the QoS flows of both directions."""
-
-    def __init__(self) -> None:
-        self.on_message: Callable[[bytes], None] = lambda _payload: None
-        self.on_completed: Callable[[], None] = lambda: None
-        """Called for each PUBACK and PUBCOMP."""
-        self._framer = Framer(1 << 20)
-        self._replies: asyncio.Queue[bytes] = asyncio.Queue()
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Keep the transport."""
-        self.transport = cast(asyncio.Transport, transport)
-
-    def data_received(self, data: bytes) -> None:
-        """Handle the complete packets, and answer them in one write."""
-        self._framer.feed(data)
-        answers = []
-        while frame := self._framer.next_frame():
-            first, body = frame
-            kind = first >> 4
-            if kind == PacketType.PUBLISH:
-                at = 2 + (body[0] << 8 | body[1])
-                answers.append(_PUBLISH_ANSWERS[first >> 1 & 3] + body[at : at + 2])
-                self.on_message(body[at + 2 :])
-            elif kind in (PacketType.PUBACK, PacketType.PUBCOMP):
-                self.on_completed()
-            elif kind in _ANSWERS:
-                answers.append(_ANSWERS[PacketType(kind)] + body)
-            else:
-                self._replies.put_nowait(body)
-        if answers:
-            self.transport.write(b"".join(answers))
-
-    async def request(self, packet: bytes, granted: int) -> None:
-        """Send CONNECT or SUBSCRIBE; raises `ConnectionRefusedError` unless the answer ends with `granted`."""
-        self.transport.write(packet)
-        reply = await asyncio.wait_for(self._replies.get(), 60)
-        if reply[-1] != granted:
-            raise ConnectionRefusedError(f"the broker answered with {reply.hex()}")
-
-    def close(self) -> None:
-        """Send DISCONNECT and close."""
-        self.transport.write(DISCONNECT_BYTES)
-        self.transport.close()
-
-
-async def connect(host: str, port: int, client_id: str, clean: bool = True) -> Client:
-    """A client that has its CONNACK."""
-    _, client = await asyncio.get_running_loop().create_connection(Client, host, port)
-    await client.request(connect_bytes(client_id, clean), 0)
-    return client
-
-
 class Publisher:
     """One publisher's counts and packets."""
 
     def __init__(self, client: Client, number: int, topic: str, load: DeliveriesLoad) -> None:
         self.client, self._number = client, number
         self.sent = self.delivered = self.completed = 0
-        self._head = publish_bytes(topic, bytes(load.payload), load.qos, 1)[: -load.payload - 2]
+        self._head = packets.publish(topic, bytes(load.payload), qos=load.qos)[: -load.payload - 2]
         self._padding = bytes(load.payload - _STAMP.size)
 
     @property
@@ -135,7 +79,7 @@ class Publisher:
         """Publish in one write."""
         payload = _STAMP.pack(self._number, time.perf_counter()) + self._padding
         ids = (number % MAXIMUM_PACKET_ID + 1 for number in range(self.sent, self.sent + count))
-        self.client.transport.write(b"".join(self._head + one.to_bytes(2) + payload for one in ids))
+        self.client.write(b"".join(self._head + one.to_bytes(2) + payload for one in ids))
         self.sent += count
 
 
@@ -209,14 +153,13 @@ async def connected(load: DeliveriesLoad) -> AsyncIterator[Traffic]:
     is_clean = load.pattern != "persistent"
 
     async def subscriber(client_id: str) -> Client:
-        client = await connect(
-            load.host, load.subscribe_port, client_id, is_clean and load.pattern != "fan-in"
+        clean = is_clean and load.pattern != "fan-in"
+        return await answering_client(
+            load.host, load.subscribe_port, client_id, filters[client_id], qos=load.qos, clean=clean
         )
-        await client.request(subscribe_bytes(filters[client_id], load.qos), load.qos)
-        return client
 
     async def publisher(number: int) -> Publisher:
-        client = await connect(load.host, load.publish_port, f"to{name}n{number}", is_clean)
+        client = await answering_client(load.host, load.publish_port, f"to{name}n{number}", clean=is_clean)
         return Publisher(client, number, f"{load.tree or name}/{number}", load)
 
     subscribers = await _gather(map(subscriber, filters))

@@ -7,7 +7,8 @@ import os
 import time
 from dataclasses import dataclass, field
 
-from bench.load.client import RawClient, open_client, publish_bytes
+from bench.load import packets
+from bench.load.client import Client, open_client
 from bench.load.process import Measured, main
 from bench.load.recording import record
 
@@ -39,11 +40,11 @@ class Fan:
     def __init__(self, load: FanoutLoad) -> None:
         self._load = load
         self._topic = f"bench/fanout/{os.getpid()}"
-        packet = publish_bytes(self._topic, bytes(load.payload))
+        packet = packets.publish(self._topic, bytes(load.payload), qos=0)
         self._size = len(packet) * load.subscribers
         self._burst = packet * load.burst
-        self._publisher: RawClient | None = None
-        self._subscribers: list[RawClient] = []
+        self._publisher: Client | None = None
+        self._subscribers: list[Client] = []
         self.bytes = 0
         self.published = 0
         self.lost = 0

@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from bench.load.client import RawClient
+from bench.load.client import Client
 from bench.load.connections import allow_files, source_address
 from bench.load.process import Measured, main
 
@@ -37,7 +37,7 @@ class FleetLoad:
         return Path(self.folder, "stop")
 
 
-class _Device(RawClient):
+class _Device(Client):
     def __init__(self) -> None:
         super().__init__()
         self.lost = asyncio.Event()

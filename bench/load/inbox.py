@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import time
 
-from bench.load.client import CONNACK_BYTES, RawClient, connect_bytes, is_accepted, publish_bytes
+from bench.load import packets
+from bench.load.client import Client
 
 
 class Inbox:
@@ -13,7 +14,7 @@ class Inbox:
 
     def __init__(self, topic: str, payload: int, expected: int) -> None:
         """Expect `expected` messages with this topic length and payload size."""
-        self._frame = len(publish_bytes(topic, bytes(payload), 1, 1))
+        self._frame = len(packets.publish(topic, bytes(payload)))
         self._identifier = self._frame - payload - 2
         self._expected = expected
         self._rest = b""
@@ -26,13 +27,13 @@ class Inbox:
         """Resolved when all messages have arrived."""
         self.accepted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Resolved on CONNACK; fails if the broker rejects the client."""
-        self.client = RawClient(self.take)
+        self.client = Client(self.take)
 
     async def connect(self, host: str, port: int, client_id: str) -> None:
         """Connect with a persistent session. Queued messages may immediately follow the CONNACK."""
         self.client.hand_over()
         await asyncio.get_running_loop().create_connection(lambda: self.client, host, port)
-        self.client.write(connect_bytes(client_id, clean=False))
+        self.client.write(packets.connect(client_id, clean=False))
         await asyncio.wait_for(asyncio.shield(self.accepted), 30.0)
 
     def take(self, data: memoryview) -> None:
@@ -40,13 +41,13 @@ class Inbox:
         now = time.monotonic()
         whole = self._rest + bytes(data)
         if not self._is_accepted:
-            if len(whole) < CONNACK_BYTES:
+            if len(whole) < packets.CONNACK_BYTES:
                 self._rest = whole
                 return
-            if not is_accepted(whole[:CONNACK_BYTES]):
+            if not packets.is_accepted(whole[: packets.CONNACK_BYTES]):
                 self.accepted.set_exception(ConnectionRefusedError(f"the broker refused: {whole[:4].hex()}"))
                 return
-            whole = whole[CONNACK_BYTES:]
+            whole = whole[packets.CONNACK_BYTES :]
             self._is_accepted = True
             self.accepted.set_result(None)
         frame, identifier = self._frame, self._identifier

@@ -6,7 +6,8 @@ import asyncio
 import os
 from dataclasses import dataclass, field
 
-from bench.load.client import PUBACK_BYTES, RawClient, connect_bytes, publish_bytes
+from bench.load import packets
+from bench.load.client import Client
 from bench.load.process import Measured, main
 from bench.load.recording import record
 
@@ -50,28 +51,25 @@ class Publisher:
         self._half = load.window // 2
         payload = bytes(load.payload)
         topics = topics_of(load, number)
-        packets = [
-            publish_bytes(topics[identifier % len(topics)], payload, 1, identifier)
+        window = [
+            packets.publish(topics[identifier % len(topics)], payload, identifier)
             for identifier in range(1, 2 * self._half + 1)
         ]
-        self._bursts = [b"".join(packets[: self._half]), b"".join(packets[self._half :])]
+        self._bursts = [b"".join(window[: self._half]), b"".join(window[self._half :])]
         self._begun = 0  # bursts that were sent
         self._older = 0  # … and those that are acknowledged
         self._bytes = 0
-        self._client: RawClient | None = None
+        self._client: Client | None = None
         self._is_stopped = False
         self._settled: asyncio.Future[None] | None = None
 
     async def start(self, load: IngestLoad, number: int) -> None:
         """Connect."""
         loop = asyncio.get_running_loop()
-        _, client = await loop.create_connection(lambda: RawClient(self._count), load.host, load.port)
+        _, client = await loop.create_connection(lambda: Client(self._count), load.host, load.port)
+        login = (load.user_name, load.password or "") if load.user_name else None
         await client.log_in(
-            connect_bytes(
-                f"ingest-{os.getpid()}-{load.user_name or ''}-{number}",
-                user_name=load.user_name,
-                password=load.password,
-            )
+            packets.connect(f"ingest-{os.getpid()}-{load.user_name or ''}-{number}", login=login)
         )
         self._client = client
         self._client.hand_over()
@@ -100,8 +98,8 @@ class Publisher:
 
     def _count(self, data: memoryview) -> None:
         self._bytes += len(data)
-        self.acknowledged = self._bytes // PUBACK_BYTES
-        while self._bytes >= (self._older + 1) * self._half * PUBACK_BYTES:
+        self.acknowledged = self._bytes // packets.PUBACK_BYTES
+        while self._bytes >= (self._older + 1) * self._half * packets.PUBACK_BYTES:
             burst = self._bursts[self._older % 2]
             self._older += 1
             if not self._is_stopped:

@@ -12,7 +12,8 @@ import struct
 import time
 from dataclasses import dataclass, field
 
-from bench.load.client import PUBACK_BYTES, RawClient, forget_session, open_client, publish_bytes
+from bench.load import packets
+from bench.load.client import Client, forget_session, open_client
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter
 
@@ -45,7 +46,7 @@ class Receiver:
     """Parses the subscriber's input: fixed-size frames whose payload starts with a sequence number."""
 
     def __init__(self, load: LatencyLoad) -> None:
-        self._frame = len(publish_bytes(topic_of(0), bytes(load.payload), 1, 1))
+        self._frame = len(packets.publish(topic_of(0), bytes(load.payload)))
         self._identifier = self._frame - load.payload - 2
         self._rest = b""
         self.arrived: dict[int, int] = {}
@@ -54,7 +55,7 @@ class Receiver:
         self.disordered = 0
         self.newest: dict[int, int] = {}
         self._topics = load.topics
-        self.client: RawClient | None = None
+        self.client: Client | None = None
 
     def take(self, data: memoryview) -> None:
         """Parse received bytes and acknowledge each message."""
@@ -112,8 +113,8 @@ async def measure(load: LatencyLoad) -> Measured:
         if delay > 0:
             await asyncio.sleep(delay)
         # At 200/s the packet identifiers wrap after five minutes, long after they are free.
-        packet = publish_bytes(
-            topic_of(number % load.topics), _STAMP.pack(number) + padding, 1, number % 65_535 + 1
+        packet = packets.publish(
+            topic_of(number % load.topics), _STAMP.pack(number) + padding, number % 65_535 + 1
         )
         sent.append(time.monotonic_ns())
         publisher.write(packet)
@@ -121,7 +122,7 @@ async def measure(load: LatencyLoad) -> Measured:
     while len(receiver.arrived) < count and loop.time() < deadline:  # noqa: ASYNC110 - the end is no hot path
         await asyncio.sleep(0.05)
     cpu = meter.seconds()
-    acknowledged = publisher.received // PUBACK_BYTES
+    acknowledged = publisher.received // packets.PUBACK_BYTES
     publisher.close()
     subscriber.close()
     if load.is_persistent:

@@ -15,8 +15,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from bench.load.client import connect_bytes, publish_bytes, subscribe_bytes
-from bench.load.deliveries import Client
+from bench.load import packets
+from bench.load.client import Client, answering_client
 from bench.load.process import Measured, main
 from bench.statistics import Sample, median
 from edge.mqtt.protocol import MAXIMUM_PACKET_ID
@@ -58,21 +58,21 @@ class Pair:
         """The latency of messages from this number on is sampled."""
         self.samples: list[Sample] = []
         self._window = load.window
-        self._head = publish_bytes(topic, bytes(load.payload), 1, 1)[: -load.payload - 2]
+        self._head = packets.publish(topic, bytes(load.payload))[: -load.payload - 2]
         self._padding = bytes(load.payload - _STAMP.size)
         publisher.on_completed, subscriber.on_message = self._acknowledge, self._receive
 
     @property
     def disconnected(self) -> int:
         """How many of the two connections have ended."""
-        return sum(client.transport.is_closing() for client in self.clients)
+        return sum(not client.is_open for client in self.clients)
 
     def offer(self, count: int) -> None:
         """Publish as many of these messages as the window allows, in one write."""
-        transport, now = self.clients[0].transport, time.monotonic()
-        room = 0 if transport.is_closing() else min(count, self._window - self.sent + self.acknowledged)
+        publisher, now = self.clients[0], time.monotonic()
+        room = min(count, self._window - self.sent + self.acknowledged) if publisher.is_open else 0
         if room:
-            transport.write(
+            publisher.write(
                 b"".join(
                     self._head + (n % MAXIMUM_PACKET_ID + 1).to_bytes(2) + _STAMP.pack(n, now) + self._padding
                     for n in range(self.sent, self.sent + room)
@@ -182,19 +182,13 @@ async def measure(load: OverloadLoad) -> Measured:
     }
     for pair in pairs:
         for client in pair.clients:
-            client.transport.close()
+            client.close()
     return measured
 
 
 async def _pair(load: OverloadLoad, topic: str) -> Pair:
-    async def connect(port: int, client_id: str) -> Client:
-        _, client = await asyncio.get_running_loop().create_connection(Client, load.host, port)
-        await client.request(connect_bytes(client_id), 0)
-        return client
-
-    subscriber = await connect(load.subscribe_port, topic)
-    await subscriber.request(subscribe_bytes(topic, 1), 1)
-    return Pair(await connect(load.publish_port, f"to{topic}"), subscriber, topic, load)
+    subscriber = await answering_client(load.host, load.subscribe_port, topic, topic)
+    return Pair(await answering_client(load.host, load.publish_port, f"to{topic}"), subscriber, topic, load)
 
 
 if __name__ == "__main__":

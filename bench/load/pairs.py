@@ -6,8 +6,9 @@ import asyncio
 import os
 from dataclasses import dataclass
 
+from bench.load import packets
 from bench.load.burst import BurstSubscriber
-from bench.load.client import RawClient, forget_session, open_client, publish_bytes
+from bench.load.client import Client, forget_session, open_client
 from bench.load.process import Measured, main
 
 PAIRS = 12
@@ -29,7 +30,7 @@ async def measure(load: PairsLoad) -> Measured:
     each = load.messages // PAIRS
     names = [f"pair-{os.getpid()}-{number}" for number in range(PAIRS)]
 
-    async def connect_pair(number: int, name: str) -> tuple[RawClient, BurstSubscriber]:
+    async def connect_pair(number: int, name: str) -> tuple[Client, BurstSubscriber]:
         here, there = (load.ports[(number + step) % len(load.ports)] for step in (0, 1))
         subscriber = BurstSubscriber(name, load.payload, each)
         await subscriber.connect(load.host, there, name)
@@ -38,7 +39,7 @@ async def measure(load: PairsLoad) -> Measured:
 
     pairs = await asyncio.gather(*(connect_pair(number, name) for number, name in enumerate(names)))
     for name, (publisher, _) in zip(names, pairs, strict=True):
-        publisher.write(b"".join(publish_bytes(name, bytes(load.payload), 1, n + 1) for n in range(each)))
+        publisher.write(b"".join(packets.publish(name, bytes(load.payload), n + 1) for n in range(each)))
     await asyncio.gather(*(subscriber.complete for _, subscriber in pairs))
     for publisher, subscriber in pairs:
         publisher.close()

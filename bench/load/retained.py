@@ -8,12 +8,10 @@ import os
 import time
 from dataclasses import dataclass
 
-from bench.load.client import PUBACK_BYTES, RawClient, open_client, subscribe_bytes
+from bench.load import packets
+from bench.load.client import Client, open_client
 from bench.load.process import Measured, main
 from bench.processes import resident_bytes
-from edge.mqtt.packets import Publish
-from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.writing import write_packet
 
 _WINDOW = 500  # publishes that wait for their acknowledgement
 _SUBACK_BYTES = 5
@@ -60,11 +58,9 @@ async def measure(load: RetainedLoad) -> Measured:
     await _publish(publisher, beside, bytes(load.payload))
     walked = await _subscribe(subscriber, load, f"{root}/+/+/walked-")
     all_of_them = await open_client(load.host, load.port, f"matches-all-{os.getpid()}")
-    sizes = sum(
-        len(write_packet(Publish(topic, bytes(load.payload)), ProtocolVersion.V3_1_1)) for topic in topics
-    )
+    sizes = sum(len(packets.publish(topic, bytes(load.payload), qos=0)) for topic in topics)
     asked_at = time.perf_counter()
-    all_of_them.write(subscribe_bytes(f"{root}/#", 0))
+    all_of_them.write(packets.subscribe(f"{root}/#", qos=0))
     await all_of_them.received_bytes(all_of_them.received + _SUBACK_BYTES + sizes, 120.0)
     to_one = time.perf_counter() - asked_at
     all_of_them.close()
@@ -82,7 +78,7 @@ async def measure(load: RetainedLoad) -> Measured:
     }
 
 
-async def _subscribe(client: RawClient, load: RetainedLoad, filter: str) -> list[float]:
+async def _subscribe(client: Client, load: RetainedLoad, filter: str) -> list[float]:
     """Subscribe to filters that match nothing, one after the other; returns how long each took."""
     latencies = []
     for number in range(load.warm_up + load.subscribes):
@@ -92,20 +88,14 @@ async def _subscribe(client: RawClient, load: RetainedLoad, filter: str) -> list
     return latencies[load.warm_up :]
 
 
-async def _publish(client: RawClient, topics: list[str], payload: bytes) -> None:
+async def _publish(client: Client, topics: list[str], payload: bytes) -> None:
     """Retain at QoS 1, a window at a time."""
     ids = itertools.count()
     for begin in range(0, len(topics), _WINDOW):
         window = topics[begin : begin + _WINDOW]
-        wanted = client.received + PUBACK_BYTES * len(window)
-        packets = [
-            write_packet(
-                Publish(topic, payload, 1, retain=True, packet_id=next(ids) % 65_535 + 1),
-                ProtocolVersion.V3_1_1,
-            )
-            for topic in window
-        ]
-        client.write(b"".join(packets))
+        wanted = client.received + packets.PUBACK_BYTES * len(window)
+        publishes = [packets.publish(topic, payload, next(ids) % 65_535 + 1, retain=True) for topic in window]
+        client.write(b"".join(publishes))
         await client.received_bytes(wanted)
 
 

@@ -8,7 +8,8 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 
-from bench.load.client import RawClient, open_client, publish_bytes
+from bench.load import packets
+from bench.load.client import Client, open_client
 from bench.load.latency import LatencyLoad, Receiver, topic_of
 from bench.statistics import Sample
 
@@ -65,11 +66,11 @@ class SteadyTraffic:
         lost = len(self.due_at) - len(receiver.arrived)
         return {"lost": lost, "duplicated": receiver.repeated, "reordered": receiver.disordered}
 
-    async def _publish(self, publisher: RawClient) -> None:
+    async def _publish(self, publisher: Client) -> None:
         load, began_at = self._load, time.monotonic()
         for number in itertools.count():
             due_at = began_at + number / load.rate
             await asyncio.sleep(due_at - time.monotonic())
             self.due_at.append(due_at)
             payload = number.to_bytes(8).ljust(load.payload, b"\0")
-            publisher.write(publish_bytes(topic_of(number % load.topics), payload, 1, number % 65_535 + 1))
+            publisher.write(packets.publish(topic_of(number % load.topics), payload, number % 65_535 + 1))

@@ -8,13 +8,12 @@ import time
 from dataclasses import dataclass
 from itertools import islice
 
-from bench.load.client import V4, RawClient, open_client
+from bench.load import packets
+from bench.load.client import Client, open_client
 from bench.load.connections import allow_files
 from bench.load.process import Measured, main
 from bench.processes import resident_bytes
 from bench.routes import mixed_filters
-from edge.mqtt.packets import Subscribe, Subscription
-from edge.mqtt.writing import write_packet
 
 
 @dataclass(frozen=True)
@@ -36,13 +35,13 @@ async def measure(load: SubscriptionsLoad) -> Measured:
     """Subscribe, client by client, and hold all of it while memory is read."""
     allow_files(load.subscriptions // load.of_each + 100)
     before = resident_bytes(load.pid)
-    clients: list[RawClient] = []
+    clients: list[Client] = []
     seconds = 0.0
     wanted = mixed_filters(load.subscriptions)
     while filters := tuple(islice(wanted, load.of_each)):
         number = len(clients)
         client = await open_client(load.host, load.port, f"subscriptions-{os.getpid()}-{number}")
-        packet = write_packet(Subscribe(1, tuple(Subscription(one, 1) for one in filters)), V4)
+        packet = packets.subscribe(*filters)
         began_at = time.monotonic()
         client.write(packet)
         # Fixed header of one or two bytes of length, packet identifier, a return code for each.

@@ -9,7 +9,8 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from bench.load.client import RawClient, connect_bytes
+from bench.load import packets
+from bench.load.client import Client
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter
 from bench.statistics import percentile
@@ -60,9 +61,9 @@ def connect_of(load: VisitsLoad, client: int) -> bytes:
     """The CONNECT of a client: a clean session, and its user name and password where there are users."""
     name = f"{load.prefix}-{client}"
     if not load.users:
-        return connect_bytes(name)
+        return packets.connect(name)
     user = load.first_user + client % load.users
-    return connect_bytes(name, user_name=user_of(user), password=password_of(user))
+    return packets.connect(name, login=(user_of(user), password_of(user)))
 
 
 def clients_of(load: VisitsLoad, visitor: int) -> Iterator[int]:
@@ -83,7 +84,7 @@ async def measure(load: VisitsLoad) -> Measured:
             packet = connect_of(load, client)
             began_at = loop.time()
             _, raw = await loop.create_connection(
-                RawClient, load.host, load.port, local_addr=source, ssl=context,
+                Client, load.host, load.port, local_addr=source, ssl=context,
                 server_hostname=load.host if context else None,
             )  # fmt: skip
             try:

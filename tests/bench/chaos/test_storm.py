@@ -14,7 +14,7 @@ from bench.chaos.injector import Injector
 from bench.chaos.plan import Options
 from bench.chaos.timeline import Timeline
 from bench.fleet.bystander import Experience
-from bench.fleet.client import Attempts
+from bench.fleet.retrying import Attempts
 from bench.fleet.storm import StormOutcome
 
 CALM = Experience(100, 0, 0.1, 0.2, 0.3, 20, 0, 0.1, late_pings=0, lost_connections=0, wills=0)

@@ -3,9 +3,9 @@
 import asyncio
 from contextlib import closing
 
-from bench.fleet.client import Attempts, Retries
 from bench.fleet.devices import Fleet
 from bench.fleet.links import HOST, Listeners
+from bench.fleet.retrying import Attempts, Retries
 from bench.fleet.waiting import until
 
 ACCEPTED, REFUSED = b"\x20\x02\x00\x00", b"\x20\x02\x00\x03"

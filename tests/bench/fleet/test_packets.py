@@ -1,9 +1,10 @@
-"""The fleet's hand-built packets agree with the broker's codec, and its framing survives any split."""
+"""The loads' hand-built packets agree with the broker's codec, and their framing survives any split."""
 
 import pytest
 
-from bench.fleet import packets, websocket
-from edge.mqtt.packets import Connect, Publish, Subscribe, Subscription
+from bench.fleet import websocket
+from bench.load import packets
+from edge.mqtt.packets import Connect, Publish, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
 
@@ -25,6 +26,13 @@ def test_connect_and_subscribe_are_those_of_the_codec():
     assert packets.connect("a", 300, clean=False, login=("u", "p")) == write_packet(connect, V4)
     subscribe = Subscribe(1, (Subscription("a/#", 1), Subscription("b", 1)))
     assert packets.subscribe("a/#", "b") == write_packet(subscribe, V4)
+    assert packets.unsubscribe("a", 7) == write_packet(Unsubscribe(7, ("a",)), V4)
+
+
+@pytest.mark.parametrize("qos", [0, 1, 2])
+def test_a_publish_is_that_of_the_codec(qos):
+    publish = Publish("t", b"x", qos, retain=True, packet_id=7 if qos else 0)
+    assert packets.publish("t", b"x", 7, qos=qos, retain=True) == write_packet(publish, V4)
 
 
 @pytest.mark.parametrize("piece", [1, 7, 1_000_000])

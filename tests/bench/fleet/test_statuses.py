@@ -6,13 +6,13 @@ from contextlib import closing
 import pytest
 
 from bench.brokers import mosquitto
-from bench.fleet import packets
-from bench.fleet.client import Retries
 from bench.fleet.devices import Fleet
 from bench.fleet.links import HOST, Listeners
+from bench.fleet.retrying import Retries
 from bench.fleet.statuses import StatusWatcher, wrong_statuses
 from bench.fleet.storm import Storm, run_storm
 from bench.fleet.waiting import until
+from bench.load import packets
 
 pytestmark = pytest.mark.integration
 

@@ -46,7 +46,7 @@ def test_the_window_moves_only_with_both_deliveries_and_acknowledgements():
     client = Mock()
     traffic = Traffic([publisher := Publisher(client, 0, "t", load)], load)
     traffic.refill()
-    payload = client.transport.write.call_args.args[0][-load.payload :]
+    payload = client.write.call_args.args[0][-load.payload :]
     for _ in range(4):
         client.on_completed()
     traffic.delivered(payload)

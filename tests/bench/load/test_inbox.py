@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bench.load.client import publish_bytes
+from bench.load import packets
 from bench.load.inbox import Inbox
 
 TOPIC, PAYLOAD = "bench/burst/0", bytes(8)
@@ -30,7 +30,7 @@ def inbox(expected: int) -> tuple[Inbox, Written]:
 
 @pytest.mark.parametrize("cut", [1, 3, 4, 5, 29, 1_000])
 async def test_each_message_is_counted_and_acknowledged(cut: int) -> None:
-    stream = CONNACK + b"".join(publish_bytes(TOPIC, PAYLOAD, 1, number) for number in (1, 2, 700))
+    stream = CONNACK + b"".join(packets.publish(TOPIC, PAYLOAD, number) for number in (1, 2, 700))
     taking, written = inbox(3)
     for start in range(0, len(stream), cut):
         taking.take(memoryview(stream[start : start + cut]))

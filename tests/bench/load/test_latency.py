@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from bench.load.client import RawClient, publish_bytes
+from bench.load import packets
+from bench.load.client import Client
 from bench.load.latency import LatencyLoad, Receiver, topic_of
 
 LOAD = LatencyLoad("127.0.0.1", 1, 1, 1.0, topics=4, payload=16)
@@ -12,10 +13,10 @@ LOAD = LatencyLoad("127.0.0.1", 1, 1, 1.0, topics=4, payload=16)
 
 def frame(number: int) -> bytes:
     payload = number.to_bytes(8, "big") + bytes(8)
-    return publish_bytes(topic_of(number % 4), payload, 1, number + 1)
+    return packets.publish(topic_of(number % 4), payload, number + 1)
 
 
-class Recorder(RawClient):
+class Recorder(Client):
     """A fake client that records writes."""
 
     def __init__(self) -> None:

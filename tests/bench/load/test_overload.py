@@ -9,7 +9,7 @@ LOAD = OverloadLoad("", 0, 0, rate=1, seconds=1, window=3)
 
 
 def new_pair():
-    clients = [Mock(**{"transport.is_closing.return_value": False}) for _ in range(2)]
+    clients = [Mock(is_open=True) for _ in range(2)]
     return Pair(*clients, "t", LOAD), *clients
 
 
@@ -25,7 +25,7 @@ def test_a_duplicate_does_not_hide_a_loss():
     pair, publisher, subscriber = new_pair()
     for _ in range(3):
         pair.offer(1)
-    first, _, third = (call.args[0][-LOAD.payload :] for call in publisher.transport.write.call_args_list)
+    first, _, third = (call.args[0][-LOAD.payload :] for call in publisher.write.call_args_list)
     for payload in (first, third, third):
         subscriber.on_message(payload)
     assert (pair.delivered, pair.repeated) == (2, 1)

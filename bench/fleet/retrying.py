@@ -7,9 +7,9 @@ import random
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 
-from bench.fleet import packets
 from bench.fleet.links import HOST, Distance, Link, Listeners, TlsHandshake, TlsLink, WebSocketLink
 from bench.fleet.passwords import password_of
+from bench.load import packets
 
 _SOURCES = 250
 
@@ -37,7 +37,7 @@ class Attempts:
     """By the broker, or by the client after a refused subscription."""
 
 
-class Client(ABC):
+class RetryingClient(ABC):
     """Connects to a random node. It has no task while it is connected or pauses, so that thousands are cheap."""
 
     def __init__(

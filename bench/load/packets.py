@@ -1,21 +1,24 @@
-"""The few MQTT 3.1.1 packets of a fleet, built and split by hand: the generator shares its cores with the broker."""
+"""The few MQTT 3.1.1 packets of the loads, built and split by hand: a generator shares its cores with the broker."""
 
 from __future__ import annotations
 
-CONNACK, PUBLISH, PUBACK, SUBACK, PINGRESP = 2, 3, 4, 9, 13
+CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, PINGRESP = 2, 3, 4, 5, 6, 7, 9, 13
 """Packet types."""
 PINGREQ = b"\xc0\x00"
 DISCONNECT = b"\xe0\x00"
 SUBSCRIPTION_REFUSED = 0x80
+CONNACK_BYTES = PUBACK_BYTES = 4
+KEEP_ALIVE = 1_200
+"""Seconds; longer than any load, so no generator has to ping."""
 Login = tuple[str, str]
 """A user name and its password."""
 
 
 def connect(
     client_id: str,
-    keep_alive: int,
+    keep_alive: int = KEEP_ALIVE,
     *,
-    clean: bool,
+    clean: bool = True,
     will: tuple[str, bytes] | None = None,
     login: Login | None = None,
 ) -> bytes:
@@ -31,23 +34,35 @@ def connect(
     return _packet(0x10, header + b"".join(map(_field, fields)))
 
 
-def subscribe(*filters: str, packet_id: int = 1) -> bytes:
-    """A SUBSCRIBE at QoS 1."""
+def is_accepted(connack: bytes) -> bool:
+    """Whether a CONNACK accepts the client, regardless of Session Present."""
+    return len(connack) >= CONNACK_BYTES and connack[:2] == b"\x20\x02" and connack[3] == 0
+
+
+def subscribe(*filters: str, qos: int = 1, packet_id: int = 1) -> bytes:
+    """A SUBSCRIBE."""
     return _packet(
-        0x82, packet_id.to_bytes(2, "big") + b"".join(_field(filter.encode()) + b"\x01" for filter in filters)
+        0x82, packet_id.to_bytes(2) + b"".join(_field(one.encode()) + bytes([qos]) for one in filters)
     )
 
 
-def publish(topic: str, payload: bytes, packet_id: int, *, retain: bool = False) -> bytes:
-    """A PUBLISH at QoS 1."""
-    return _packet(0x32 | retain, _field(topic.encode()) + packet_id.to_bytes(2, "big") + payload)
+def unsubscribe(filter: str, packet_id: int) -> bytes:
+    """An UNSUBSCRIBE."""
+    return _packet(0xA2, packet_id.to_bytes(2) + _field(filter.encode()))
+
+
+def publish(topic: str, payload: bytes, packet_id: int = 1, *, qos: int = 1, retain: bool = False) -> bytes:
+    """A PUBLISH."""
+    identifier = packet_id.to_bytes(2) if qos else b""
+    return _packet(0x30 | qos << 1 | retain, _field(topic.encode()) + identifier + payload)
 
 
 def read_publish(first_byte: int, body: bytes) -> tuple[bytes, bytes, bytes]:
-    """The topic and payload of a PUBLISH at QoS 0 or 1, and the bytes that acknowledge it."""
+    """The topic and payload of a PUBLISH, and the PUBACK or PUBREC that answers it."""
     end = 2 + (body[0] << 8 | body[1])
     if first_byte & 0x06:
-        return body[2:end], body[end + 2 :], b"\x40\x02" + body[end : end + 2]
+        answer = b"\x40\x02" if first_byte & 0x02 else b"\x50\x02"
+        return body[2:end], body[end + 2 :], answer + body[end : end + 2]
     return body[2:end], body[end:], b""
 
 
