@@ -14,7 +14,7 @@ from contracts.kafka_topics import (
     KafkaTopic,
 )
 from sluicemq.formats.errors import ContractError
-from sluicemq.formats.positions import duration_seconds
+from sluicemq.formats.times import duration_seconds
 
 OVERRIDES_VARIABLE = "SLUICEMQ_TOPIC_CONFIG"
 RETENTION_VARIABLE = "SLUICEMQ_RETENTION"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from dataclasses import asdict
 from typing import Annotated
@@ -19,6 +18,7 @@ from admin.errors import UsageError
 from contracts.wall_clock import epoch_ms
 from identity.block_list import Block, Subject, default_subject
 from identity.imports.blocked_file import import_blocks, parse_time
+from sluicemq.formats.times import duration_seconds
 
 app = typer.Typer(help="List, add, import and remove blocked clients.", no_args_is_help=True)
 
@@ -30,8 +30,6 @@ Value = Annotated[
 ]
 By = Annotated[Subject | None, typer.Option(help="The client attribute to match.", show_default="client-id")]
 IsPattern = Annotated[bool, typer.Option("--pattern", help="Treat the value as an RE2 pattern (full match).")]
-
-_UNITS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 @app.command("list")
@@ -112,7 +110,6 @@ def tidy(database: DatabaseUrl) -> None:
 
 
 def _seconds(duration: str) -> int:
-    found = re.fullmatch(r"([0-9]{1,9})([smhd])", duration)
-    if found is None:
+    if (seconds := duration_seconds(duration)) is None:
         raise UsageError(f"Invalid duration {duration!r}: use a value such as 90s, 30m, 12h or 7d.")
-    return int(found[1]) * _UNITS[found[2]]
+    return seconds

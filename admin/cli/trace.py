@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from datetime import UTC, datetime
 from typing import Annotated, Any
 
@@ -28,10 +27,10 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import LONGEST_SECONDS
 from sluicemq.formats.errors import ContractError, TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.times import duration_seconds
 from sluicemq.formats.topics import validate_filter
 from telemetry.escaping import printable
 
-_UNITS = {"s": 1, "m": 60, "h": 3_600}
 _LIVE_PER_SECOND = 4
 MAX_MESSAGES = 12
 """Messages shown at a time, newest last."""
@@ -123,8 +122,7 @@ def parse_seconds(text: str) -> int:
     Raises:
         UsageError: It is invalid or exceeds the maximum trace duration.
     """
-    found = re.fullmatch(r"(\d{1,6})([smh])", text)
-    seconds = int(found[1]) * _UNITS[found[2]] if found else 0
+    seconds = duration_seconds(text) or 0
     if not 0 < seconds <= LONGEST_SECONDS:
         raise UsageError(f"--for {text!r} is not a valid duration: write 30s, 5m or 1h (the maximum).")
     return seconds

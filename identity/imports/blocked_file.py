@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
-from datetime import UTC, datetime
 from math import inf
 from typing import TYPE_CHECKING
 
@@ -14,6 +13,7 @@ from identity.errors import InvalidError
 from identity.imports.csv_rows import Lines, Row, at_line, one_of, read_rows, yes_or_no
 from identity.imports.disk_collections import DiskDict
 from identity.imports.import_report import ImportReport
+from sluicemq.formats.times import iso_time, unix_ms
 
 if TYPE_CHECKING:
     from identity.blocked import BlockedClients
@@ -64,11 +64,9 @@ def parse_time(text: str) -> int:
     Raises:
         InvalidError: The time is malformed.
     """
-    try:
-        time = datetime.fromisoformat(text.upper())
-    except ValueError:
-        raise InvalidError(f"{text!r} is not a valid time: use the form 2030-12-31T18:00:00Z") from None
-    return int((time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp() * 1000)
+    if (time := iso_time(text)) is None:
+        raise InvalidError(f"{text!r} is not a valid time: use the form 2030-12-31T18:00:00Z")
+    return unix_ms(time)
 
 
 def _block(row: Row) -> Block:

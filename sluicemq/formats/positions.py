@@ -2,6 +2,7 @@
 
 earliest, latest            the start or end of the retained log
 2026-11-29T10:00:00Z        a time with its zone, or Unix time in seconds or milliseconds
+90s, 30m, 12h, 7d           that long ago
 {"0": 120, "1": 95}         the next offset of each partition
 """
 
@@ -16,10 +17,10 @@ from typing import Protocol
 
 from sluicemq.formats.errors import PositionError
 from sluicemq.formats.message_table import HIGHEST_AT_MS
+from sluicemq.formats.times import time_or_age, unix_ms
 
 EARLIEST, LATEST = "earliest", "latest"
 _BEGINNING = datetime(1970, 1, 1, tzinfo=UTC)
-_UNIT_SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 _FEWEST_MS = 1e11
 """A smaller Unix time is in seconds: as milliseconds it would precede 1974."""
 
@@ -66,13 +67,11 @@ class LogPosition:
             if number > HIGHEST_AT_MS:
                 raise PositionError(f"the Unix time {text} is too large: use seconds or milliseconds")
             return cls(at_ms=round(number * 1000 if number < _FEWEST_MS else number))
-        try:
-            at = datetime.fromisoformat(text)
-        except ValueError:
-            raise _no_position(text) from None
+        if (at := time_or_age(text)) is None:
+            raise _no_position(text)
         if at.tzinfo is None:
             raise PositionError(f"{text!r} has no time zone: append Z or an offset such as +01:00")
-        return cls(at_ms=round(at.timestamp() * 1000))
+        return cls(at_ms=unix_ms(at))
 
     def resolve(self, log: PartitionedLog) -> dict[int, int]:
         """The offset of each partition, raised to the log's start if retention has passed it.
@@ -102,12 +101,6 @@ class LogPosition:
         if self.at_ms is not None:
             return log.offset_at(partition, self.at_ms)
         return log.bounds(partition)[self.end == LATEST]
-
-
-def duration_seconds(text: str) -> int | None:
-    """The length of a duration such as `90s`, `30m`, `12h` or `7d`; None for any other text."""
-    found = re.fullmatch(r"([0-9]{1,9})([smhd])", text.strip())
-    return int(found[1]) * _UNIT_SECONDS[found[2]] if found else None
 
 
 def position_text(position: PositionLike) -> str:
@@ -143,6 +136,6 @@ def _parse_offsets(text: str) -> tuple[tuple[int, int], ...]:
 
 def _no_position(text: str) -> PositionError:
     return PositionError(
-        f"{text!r} is not a position: use earliest, latest, a time such as 2026-11-29T10:00:00Z, or an offset for each "
-        'partition such as {"0": 120, "1": 95}'
+        f"{text!r} is not a position: use earliest, latest, a time such as 2026-11-29T10:00:00Z, an age such as 12h, "
+        'or an offset for each partition such as {"0": 120, "1": 95}'
     )
