@@ -8,7 +8,7 @@ and unknown fields are ignored. A `connect` carries the client's will in its hea
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, is_dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar, get_args
 
 import msgspec
@@ -16,6 +16,7 @@ import msgspec
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
 from contracts.kafka_topics import validate_node
+from contracts.typed_json import IN_HEADERS, as_fields
 from contracts.will_record import Will
 from sluicemq.formats.errors import ContractError, RecordError
 from sluicemq.formats.headers import Headers
@@ -142,7 +143,7 @@ class ConnectRequested:
     """The client's host; empty if unknown."""
     keep_alive: int = 0
     """The requested keep alive in seconds."""
-    will: Will | None = None
+    will: Will | None = field(default=None, metadata=IN_HEADERS)
     """In the record's headers."""
     connected_at_ms: int = 0
     """When the client connected, by the cluster's clock: if it has waited, or if an edge's intake replaces `at_ms`."""
@@ -375,7 +376,6 @@ SessionEvent = (
 )
 SessionAnswer = Granted | Rejected | ChangeWanted
 
-_SCALARS = frozenset({str, int, bool})
 _NAMES: dict[type, str] = {
     ConnectRequested: "connect",
     ConnectionEnded: "ended",
@@ -415,21 +415,6 @@ def by_offset(packet_ids: Sequence[int]) -> dict[int, int]:
 def encode_disconnect(wanted: DisconnectWanted) -> bytes:
     """The JSON of a record in `tbmq.client.disconnect.<node>`."""
     return json_text.encode(as_fields(wanted))
-
-
-def as_fields(value: Any) -> dict[str, Any]:
-    """A record's JSON fields, without defaults and wills."""
-    return {
-        name: given if type(given) in _SCALARS else _plain(given)
-        for name, field in value.__dataclass_fields__.items()
-        if (given := getattr(value, name)) != field.default and type(given) is not Will
-    }
-
-
-def _plain(item: Any) -> Any:
-    if type(item) is tuple:
-        return [one if type(one) in _SCALARS else _plain(one) for one in item]
-    return as_fields(item) if is_dataclass(item) else item
 
 
 def decode_event(

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any, Literal
 
@@ -30,10 +30,10 @@ from contracts.session_event import (
     InboundExchange,
     StoredHistory,
     Subscription,
-    as_fields,
     from_fields,
 )
 from contracts.subscription_record import SEPARATOR
+from contracts.typed_json import IN_HEADERS, as_fields
 from contracts.will_record import Will
 from sluicemq.formats.errors import ContractError, RecordError
 from sluicemq.formats.headers import Headers
@@ -70,7 +70,7 @@ class StoredWill:
     """The stored will of an open or pending connection, or the delayed will of a closed one."""
 
     connection: str
-    will: Will = _NO_WILL
+    will: Will = field(default=_NO_WILL, metadata=IN_HEADERS)
     due_at_ms: int | None = None
     """When to publish it unless the session resumes; None while the connection's node is responsible for it."""
     begun_at_ms: int | None = None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import fields, is_dataclass
+from dataclasses import is_dataclass
 from typing import Any, TypeVar
 
 import msgspec
@@ -18,6 +18,10 @@ from sluicemq.formats.errors import RecordError
 
 T = TypeVar("T")
 
+IN_HEADERS = {"in_headers": True}
+"""The metadata of a field that a record has in its headers instead."""
+
+_SCALARS = frozenset({str, int, bool})
 _HIGHEST = (1 << 63) - 1
 
 
@@ -28,12 +32,26 @@ def dump(record: Any) -> bytes:
 
 def plain(value: Any) -> Any:
     """Convert a value to dicts, lists and scalars."""
-    if is_dataclass(value):
-        return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
-    if isinstance(value, Mapping):
-        return {str(key): plain(item) for key, item in value.items()}
+    return _plain(value, with_defaults=True)
+
+
+def as_fields(value: Any, *, with_defaults: bool = False) -> dict[str, Any]:
+    """A dataclass's JSON fields, except those that are `IN_HEADERS`."""
+    return {
+        name: given if type(given) in _SCALARS else _plain(given, with_defaults)
+        for name, field in value.__dataclass_fields__.items()
+        if ((given := getattr(value, name)) != field.default or with_defaults)
+        and "in_headers" not in field.metadata
+    }
+
+
+def _plain(value: Any, with_defaults: bool) -> Any:
     if isinstance(value, tuple):
-        return [plain(item) for item in value]
+        return [one if type(one) in _SCALARS else _plain(one, with_defaults) for one in value]
+    if is_dataclass(value):
+        return as_fields(value, with_defaults=with_defaults)
+    if isinstance(value, Mapping):
+        return {str(key): _plain(item, with_defaults) for key, item in value.items()}
     return value
 
 
