@@ -1,4 +1,4 @@
-"""An MQTT client for the demo, the benches and the notebooks: a thin asyncio wrapper around the sans-I/O core."""
+"""An MQTT client for the demo and the benches: a thin asyncio wrapper around the sans-I/O core."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from contracts.admin_error import AdminError
+from edge.client_transport import ClientProtocol
 from edge.mqtt.client import ClientConnection, ClientLimits
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import (
@@ -38,7 +39,7 @@ def new_session() -> Session:
     return Session(_LIMITS.maximum_queued, _LIMITS.maximum_queued_bytes)
 
 
-class Client(asyncio.Protocol):
+class Client(ClientProtocol):
     """An MQTT client; create one with `connect`. It acknowledges messages on receipt and passes them to `on_message`.
 
     With a session, unacknowledged publishes survive a lost connection: the session's next connection resends them,
@@ -46,12 +47,12 @@ class Client(asyncio.Protocol):
     """
 
     def __init__(self, connect: Connect, on_message: OnMessage, session: Session | None = None) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._core = ClientConnection(connect, _LIMITS, session=session, now=self._loop.time())
+        super().__init__(
+            ClientConnection(connect, _LIMITS, session=session, now=asyncio.get_running_loop().time())
+        )
         self._is_persistent = session is not None
         self._ignores_input = False
         self._on_message = on_message
-        self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._waiting: dict[int, asyncio.Future[tuple[int, ...]]] = {}
         self._published: set[asyncio.Future[int]] = set()
@@ -89,7 +90,7 @@ class Client(asyncio.Protocol):
     @property
     def session(self) -> Session:
         """The in-flight state, to pass to the session's next connection."""
-        return self._core.session
+        return self.core.session
 
     async def subscribe(
         self, *subscriptions: Subscription, properties: Properties = NO_PROPERTIES
@@ -99,7 +100,7 @@ class Client(asyncio.Protocol):
         Raises:
             ConnectionLostError: The connection is closed.
         """
-        return await self._request(lambda: self._core.subscribe(subscriptions, properties))
+        return await self._request(lambda: self.core.subscribe(subscriptions, properties))
 
     async def unsubscribe(self, *filters: str) -> tuple[int, ...]:
         """Unsubscribe, and wait for the UNSUBACK's reason codes.
@@ -107,7 +108,7 @@ class Client(asyncio.Protocol):
         Raises:
             ConnectionLostError: The connection is closed.
         """
-        return await self._request(lambda: self._core.unsubscribe(filters))
+        return await self._request(lambda: self.core.unsubscribe(filters))
 
     async def _request(self, send: Callable[[], int]) -> tuple[int, ...]:
         try:
@@ -130,7 +131,7 @@ class Client(asyncio.Protocol):
             ConnectionLostError: The connection is closed, or the message is too large for the gateway.
         """
         done: asyncio.Future[int] = self._loop.create_future()
-        outcome = self._core.deliver(OutgoingMessage(topic, payload, properties, tag=done), qos, retain)
+        outcome = self.core.deliver(OutgoingMessage(topic, payload, properties, tag=done), qos, retain)
         if outcome not in (DeliveryOutcome.SENT, DeliveryOutcome.QUEUED):
             raise ConnectionLostError(f"{self._name} could not publish on {topic} ({outcome.value}).")
         if qos:
@@ -144,20 +145,15 @@ class Client(asyncio.Protocol):
         """Send PINGREQ, and wait for a PINGRESP."""
         pong: asyncio.Future[None] = self._loop.create_future()
         self._pings.append(pong)
-        self._core.ping(self._loop.time())
+        self.core.ping(self._loop.time())
         self._flush()
         await pong
 
     async def disconnect(self) -> None:
         """Send DISCONNECT and wait for the connection to close."""
-        self._core.disconnect()
+        self.core.disconnect()
         self._handle_events()
         await self.ended
-
-    def drop(self) -> None:
-        """Abort the connection without DISCONNECT."""
-        if self._transport:
-            self._transport.abort()
 
     def ignore(self) -> None:
         """Discard all further input to simulate a network failure. A close is still detected."""
@@ -175,23 +171,14 @@ class Client(asyncio.Protocol):
 
     # asyncio.Protocol callbacks
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Send the CONNECT."""
-        self._transport = cast(asyncio.Transport, transport)
-        self._flush()
-
     def data_received(self, data: bytes) -> None:
-        """Pass received bytes to the protocol core."""
-        if self._ignores_input:
-            return
-        self._core.receive_data(data, self._loop.time())
-        self._handle_events()
+        """Handle the gateway's packets, unless they are ignored."""
+        if not self._ignores_input:
+            super().data_received(data)
 
-    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - asyncio's signature
-        """Signal EOF to the protocol core, whatever the cause."""
-        self._core.receive_eof(self._loop.time())
-        self._transport = None
-        self._handle_events()
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Complete `ended`."""
+        super().connection_lost(exc)
         if self._timer:
             self._timer.cancel()
         if not self.ended.done():
@@ -204,7 +191,7 @@ class Client(asyncio.Protocol):
         return await answer
 
     def _handle_events(self) -> None:
-        for event in self._core.events_received():
+        for event in self.core.events_received():
             handle = _HANDLERS.get(type(event))
             if handle:
                 handle(self, event)
@@ -213,16 +200,15 @@ class Client(asyncio.Protocol):
     def _flush(self) -> None:
         if self._transport is None:
             return
-        if frames := self._core.data_to_send():
-            self._transport.write(b"".join(frames))
-        if self._core.close_wanted and not self._transport.is_closing():
+        self._write()
+        if self.core.close_wanted and not self._transport.is_closing():
             self._transport.close()  # once: asyncio's TLS transport fails after a second close
 
     def _watch_deadline(self) -> None:
         now = self._loop.time()
-        self._core.handle_timeout(now)
+        self.core.handle_timeout(now)
         self._handle_events()
-        deadline = self._core.deadline()
+        deadline = self.core.deadline()
         if deadline is not None and self._transport is not None:
             self._timer = self._loop.call_at(max(deadline, now + 0.1), self._watch_deadline)
 

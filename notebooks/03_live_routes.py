@@ -20,18 +20,19 @@
 import asyncio
 import json
 import os
+from contextlib import AsyncExitStack
 
+import aiomqtt
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
 from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import decode_route
-from edge.client import Client
-from edge.mqtt.packets import Connect, Subscription
 from kafkaio import KafkaConnection
 from sluicemq.kafka.spark import spark_options
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
+connections = AsyncExitStack()  # keeps the MQTT clients open across cells
 kafka = KafkaConnection.load(stack["kafka"], stack.get("kafka_config"))
 topics = KafkaTopics(stack.get("topic_prefix", "tbmq"))
 cluster = {name: stack.get(name) for name in ("kafka", "kafka_config", "topic_prefix")}
@@ -48,19 +49,16 @@ spark.sparkContext.setLogLevel("ERROR")
 # Three clients subscribe on the last gateway.
 
 # %%
-inbox = asyncio.Queue()
 wanted = {
     "notebook-oslo": "notebook/city/oslo",
     "notebook-cities": "notebook/city/+",
     "notebook-all": "notebook/#",
 }
 clients = [
-    await Client.connect(last["host"], last["port"], Connect(name), inbox.put_nowait) for name in wanted
+    await connections.enter_async_context(aiomqtt.Client(last["host"], last["port"], identifier=name))
+    for name in wanted
 ]
-[
-    await client.subscribe(Subscription(filter, 1))
-    for client, filter in zip(clients, wanted.values(), strict=True)
-]
+[await client.subscribe(filter, qos=1) for client, filter in zip(clients, wanted.values(), strict=True)]
 
 # %% [markdown]
 # ## The route table
@@ -84,10 +82,12 @@ routes.groupBy("shape").count().orderBy(F.desc("count")).show()
 # Publish on the first gateway, to a topic that all three filters match.
 
 # %%
-publisher = await Client.connect(first["host"], first["port"], Connect("notebook-publisher"))
+publisher = await connections.enter_async_context(
+    aiomqtt.Client(first["host"], first["port"], identifier="notebook-publisher")
+)
 await publisher.publish("notebook/city/oslo", b"-3", 1)
-received = [await asyncio.wait_for(inbox.get(), 60) for _ in clients]
-[(message.topic, message.payload, message.qos) for message in received]
+received = [await asyncio.wait_for(anext(client.messages), 60) for client in clients]
+[(str(message.topic), message.payload, message.qos) for message in received]
 
 # %% [markdown]
 # ## The records in Kafka
@@ -106,5 +106,5 @@ records = (
 [decode_route([(header.key, header.value) for header in record.headers]) for record in records.collect()]
 
 # %%
-[await client.disconnect() for client in [*clients, publisher]]
+await connections.aclose()
 spark.stop()

@@ -20,14 +20,15 @@
 import asyncio
 import json
 import os
+from contextlib import AsyncExitStack
 
+import aiomqtt
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
-from edge.client import Client
-from edge.mqtt.packets import Connect, Subscription
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
+connections = AsyncExitStack()  # keeps the MQTT clients open across cells
 cluster = {name: stack.get(name) for name in ("kafka", "kafka_config", "topic_prefix")}
 gateway = stack["mqtt"][0]
 
@@ -41,14 +42,17 @@ spark.sparkContext.setLogLevel("ERROR")
 # A client subscribes to warnings. Two of the three messages match.
 
 # %%
-inbox = asyncio.Queue()
-reader = await Client.connect(gateway["host"], gateway["port"], Connect("replay-reader"), inbox.put_nowait)
-await reader.subscribe(Subscription("replay/+/warning", 1))
-publisher = await Client.connect(gateway["host"], gateway["port"], Connect("replay-publisher"))
+reader = await connections.enter_async_context(
+    aiomqtt.Client(gateway["host"], gateway["port"], identifier="replay-reader")
+)
+await reader.subscribe("replay/+/warning", qos=1)
+publisher = await connections.enter_async_context(
+    aiomqtt.Client(gateway["host"], gateway["port"], identifier="replay-publisher")
+)
 for topic in ("replay/pump/warning", "replay/pump/pressure", "replay/valve/warning"):
     await publisher.publish(topic, b"42", 1)
-received = [await asyncio.wait_for(inbox.get(), 60) for _ in range(2)]
-sorted(message.topic for message in received)
+received = [await asyncio.wait_for(anext(reader.messages), 60) for _ in range(2)]
+sorted(str(message.topic) for message in received)
 
 # %% [markdown]
 # ## Past messages
@@ -99,6 +103,5 @@ routed = replay.route(records, changed, "what-if")
 routed.select("topic", F.col("value").cast("string")).show(truncate=False)
 
 # %%
-await reader.disconnect()
-await publisher.disconnect()
+await connections.aclose()
 spark.stop()

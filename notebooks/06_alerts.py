@@ -21,18 +21,19 @@
 import asyncio
 import json
 import os
+from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta
 
+import aiomqtt
 import matplotlib.pyplot as plt
 import pandas as pd
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
 from admin.demo.readings import first_readings
-from edge.client import Client
-from edge.mqtt.packets import Connect, Subscription
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
+connections = AsyncExitStack()  # keeps the MQTT clients open across cells
 cluster = {name: stack.get(name) for name in ("kafka", "kafka_config", "topic_prefix")}
 gateway = stack["mqtt"][0]
 spark = mqtt.session(config={"spark.master": "local[2]", "spark.sql.session.timeZone": "UTC"})
@@ -46,18 +47,18 @@ spark.sparkContext.setLogLevel("ERROR")
 
 # %%
 began = datetime.now(UTC)
-sensor = await Client.connect(gateway["host"], gateway["port"], Connect("alerts-sensors"))
-acknowledgements = [sensor.publish("sensors/seattle/temp", b"sensor offline", 1)]
+sensor = await connections.enter_async_context(
+    aiomqtt.Client(gateway["host"], gateway["port"], identifier="alerts-sensors")
+)
+messages = [("sensors/seattle/temp", "sensor offline")]
 for reading in first_readings(2 * 24 * 90):
     fields = json.loads(reading.payload)
     time = datetime(2010, 1, 1, tzinfo=UTC) + timedelta(minutes=(fields["number"] - 1) / 24)
     payload = json.dumps({"time": time.isoformat(), "celsius": round((fields["fahrenheit"] - 32) / 1.8, 1)})
-    acknowledgements.append(
-        sensor.publish(f"sensors/{reading.topic.split('/')[1]}/temp", payload.encode(), 1)
-    )
-    if len(acknowledgements) % 100 == 0:
-        await asyncio.gather(*acknowledgements[-100:])
-len(await asyncio.gather(*acknowledgements))
+    messages.append((f"sensors/{reading.topic.split('/')[1]}/temp", payload))
+for start in range(0, len(messages), 10):
+    await asyncio.gather(*(sensor.publish(*message, qos=1) for message in messages[start : start + 10]))
+len(messages)
 
 # %% [markdown]
 # ## Read them
@@ -100,11 +101,10 @@ plt.show()
 # from 10 seconds after its end has arrived. A struct payload is published as JSON.
 
 # %%
-inbox = asyncio.Queue()
-subscriber = await Client.connect(
-    gateway["host"], gateway["port"], Connect("alerts-reader"), inbox.put_nowait
+subscriber = await connections.enter_async_context(
+    aiomqtt.Client(gateway["host"], gateway["port"], identifier="alerts-reader")
 )
-await subscriber.subscribe(Subscription("alerts/#", 1))
+await subscriber.subscribe("alerts/#", qos=1)
 
 stream = mqtt.read_stream(spark, **source, **cluster).withWatermark("event_time", "10 seconds")
 hot = stream.groupBy(*per_minute).agg(average).where(F.col("celsius") > limit)
@@ -121,8 +121,10 @@ query = mqtt.write_stream(alerts, qos=1, order_by="payload.minute", **cluster)
 
 # %%
 closed = table[table.minute < table.minute.max() - timedelta(minutes=1)]
-received = [await asyncio.wait_for(inbox.get(), 180) for _ in closed[closed.celsius > limit].index]
-got = pd.DataFrame({"topic": message.topic, **json.loads(message.payload)} for message in received)
+received = [
+    await asyncio.wait_for(anext(subscriber.messages), 180) for _ in closed[closed.celsius > limit].index
+]
+got = pd.DataFrame({"topic": str(message.topic), **json.loads(message.payload)} for message in received)
 got.assign(minute=pd.to_datetime(got.minute)).plot.scatter(
     "minute", "celsius", title="Alerts received over MQTT"
 )
@@ -131,6 +133,5 @@ got.sort_values("minute").head()
 
 # %%
 query.stop()
-await sensor.disconnect()
-await subscriber.disconnect()
+await connections.aclose()
 spark.stop()

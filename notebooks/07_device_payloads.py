@@ -22,25 +22,29 @@
 import asyncio
 import json
 import os
+from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from functools import reduce
 
+import aiomqtt
 import matplotlib.pyplot as plt
+from paho.mqtt.subscribeoptions import SubscribeOptions
 from pyspark.sql import DataFrame
 
 import sluicemq.spark as mqtt
 from bench.devices import TASMOTA_ZONE, mixed_messages
-from edge.client import Client
-from edge.mqtt.packets import Connect, Subscription
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
+connections = AsyncExitStack()  # keeps the MQTT clients open across cells
 cluster = {name: stack.get(name) for name in ("kafka", "kafka_config", "topic_prefix")}
 gateway = stack["mqtt"][0]
 spark = mqtt.session(config={"spark.master": "local[2]", "spark.sql.session.timeZone": "UTC"})
 spark.sparkContext.setLogLevel("ERROR")
 
 began = datetime.now(UTC).replace(microsecond=0)
-devices = await Client.connect(gateway["host"], gateway["port"], Connect("devices"))
+devices = await connections.enter_async_context(
+    aiomqtt.Client(gateway["host"], gateway["port"], identifier="devices")
+)
 for topic, payload in mixed_messages(began):
     await devices.publish(topic, payload, 1)
 
@@ -126,18 +130,20 @@ plt.show()
 # from tomorrow is a dead letter, and raises none.
 
 # %%
-inbox = asyncio.Queue()
-subscriber = await Client.connect(gateway["host"], gateway["port"], Connect("overloads"), inbox.put_nowait)
-await subscriber.subscribe(Subscription("overload/#", 1, retain_handling=2))
+subscriber = await connections.enter_async_context(
+    aiomqtt.Client(
+        gateway["host"], gateway["port"], identifier="overloads", protocol=aiomqtt.ProtocolVersion.V5
+    )
+)
+await subscriber.subscribe("overload/#", options=SubscribeOptions(qos=1, retainHandling=2))
 
 alerts = readings.where("watts > 2000").selectExpr(
     "'overload/' || device AS topic", "struct(time, watts) AS payload"
 )
 mqtt.write(alerts, qos=1, retain=True, order_by="payload.time", **cluster)
-received = [await asyncio.wait_for(inbox.get(), 120) for _ in range(alerts.count())]
-{message.topic: json.loads(message.payload) for message in received}
+received = [await asyncio.wait_for(anext(subscriber.messages), 120) for _ in range(alerts.count())]
+{str(message.topic): json.loads(message.payload) for message in received}
 
 # %%
-await devices.disconnect()
-await subscriber.disconnect()
+await connections.aclose()
 spark.stop()

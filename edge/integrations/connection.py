@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import TypeVar, cast
+from typing import TypeVar
 
+from edge.client_transport import ClientProtocol
 from edge.integrations.errors import ConnectionEndedError, IntegrationError
 from edge.mqtt.client import ClientConnection, ClientLimits
 from edge.mqtt.events import (
@@ -33,13 +34,13 @@ def reason_text(code: int) -> str:
     return f"{ReasonCode(code).name.replace('_', ' ').lower()} ({code:#04x})"
 
 
-class Connection(asyncio.Protocol):
+class Connection(ClientProtocol):
     """`Endpoint.connect` opens it. After using `core`, call `flush_soon`."""
 
     def __init__(self, name: str, packet: Connect, on_publish: Callable[[Connection, Publish], None]) -> None:
-        self._loop = asyncio.get_running_loop()
-        self.name, self.is_bridge = name, packet.is_bridge
-        self.core = ClientConnection(packet, _LIMITS)
+        super().__init__(ClientConnection(packet, _LIMITS))
+        self.name = name
+        self.is_bridge = packet.is_bridge
         self.accepted: asyncio.Future[ConnAck] = self._loop.create_future()
         self.ended: asyncio.Future[IntegrationError | None] = self._loop.create_future()
         """Its result is None after `close`."""
@@ -48,11 +49,11 @@ class Connection(asyncio.Protocol):
         """Called before each write, to add publishes to it."""
         self.is_writable = True
         self.may_retain = True
-        self._on_publish, self._will = on_publish, packet.will
+        self._on_publish = on_publish
+        self._will = packet.will
         self._keep_alive = packet.keep_alive
-        self._transport: asyncio.Transport | None = None
         self._subacks: dict[int, asyncio.Future[tuple[int, ...]]] = {}
-        self.heard_at = self._completed_at = self._loop.time()
+        self._completed_at = self.heard_at
         self._is_flushing = False
 
     @property
@@ -102,30 +103,18 @@ class Connection(asyncio.Protocol):
             self.core.disconnect()
             self._write()
             # The broker closes first: closing with unread input resets the connection, and can lose what was written.
-            self._loop.call_later(self._keep_alive, self._drop)
+            self._loop.call_later(self._keep_alive, self.drop)
 
     def abort(self, error: IntegrationError) -> None:
         """End the connection, and handle nothing more of what it has received."""
         if not self.ended.done():
             self.ended.set_result(error)
-            self._drop()
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Send the CONNECT."""
-        self._transport = cast(asyncio.Transport, transport)
-        self._write()
+            self.drop()
 
     def data_received(self, data: bytes) -> None:
-        """Handle the broker's packets."""
-        self.heard_at = self._loop.time()
-        self.core.receive_data(data, self.heard_at)
-        self._handle_events()
+        """Handle the broker's packets, and answer them."""
+        super().data_received(data)
         self.flush_soon()
-
-    def connection_lost(self, _exc: Exception | None) -> None:
-        """End the connection."""
-        self.core.receive_eof(self._loop.time())
-        self._handle_events()
 
     def pause_writing(self) -> None:
         """Keep further publishes out of the socket's buffer."""
@@ -178,11 +167,3 @@ class Connection(asyncio.Protocol):
         if not self.ended.done() and self.is_writable:
             self.on_writable()
         self._write()
-
-    def _write(self) -> None:
-        if (frames := self.core.data_to_send()) and self._transport and not self._transport.is_closing():
-            self._transport.write(b"".join(frames))
-
-    def _drop(self) -> None:
-        if self._transport:
-            self._transport.abort()
