@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from admin.cli.console import notify
+from admin.cli.local_stack import kafka_hint
 from admin.errors import UsageError
 from admin.kafka_errors import admin_errors
 from configuration.sources import file_table
@@ -20,6 +21,7 @@ from kafkaio.preflight import check_access
 from kafkaio.topics import configured_overrides
 from sluicemq.formats.errors import ContractError
 from sluicemq.kafka.connection import CONFIG_VARIABLE
+from sluicemq.kafka.errors import NoServersError
 
 KafkaServers = Annotated[
     str | None,
@@ -97,7 +99,10 @@ def load_connection(servers: str | None, config: Path | None) -> KafkaConnection
         UsageError: No servers are given, or the file cannot be used.
     """
     with admin_errors():
-        return KafkaConnection.load(servers, config or configured_text(CONFIG_VARIABLE))
+        try:
+            return KafkaConnection.load(servers, config or configured_text(CONFIG_VARIABLE))
+        except NoServersError as error:
+            raise UsageError(f"{error} {kafka_hint()}".rstrip()) from None
 
 
 def checked_connection(

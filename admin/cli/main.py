@@ -21,7 +21,8 @@ app = typer.Typer(
     help="SluiceMQ, a distributed MQTT broker whose router is a Spark Structured Streaming job over Kafka.",
     no_args_is_help=True,
     add_completion=False,
-    rich_markup_mode="markdown",
+    rich_markup_mode=None,
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120},
     # Tracebacks are for bugs; errors that a user can fix are AdminErrors.
     pretty_exceptions_enable=False,
 )

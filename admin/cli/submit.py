@@ -26,7 +26,8 @@ def submit(
         bool, typer.Option("--print", help="Print the command instead of running it.")
     ] = False,
     show_help: Annotated[
-        bool, typer.Option("--help", help="Show this message, or after a job's name that job's options.")
+        bool,
+        typer.Option("-h", "--help", help="Show this message, or after a job's name that job's options."),
     ] = False,
     devices: Devices = None,
 ) -> None:

@@ -65,7 +65,7 @@ def administration_at(host: str, port: int, database: str) -> Administration:
         UsageError: The port is in use, or the database cannot be opened.
     """
     if port:
-        require_free(host, port)
+        require_free(host, port, "--admin-port")
     has_users = call_in_child(_has_users, database)
     return Administration(host, port or free_ports(1)[0], database, has_users)
 

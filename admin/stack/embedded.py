@@ -388,7 +388,7 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
     port, controller_port = free_ports(2)
     if options.kafka_port:
         port = options.kafka_port
-        require_free(LOOPBACK, port)
+        require_free(LOOPBACK, port, "--kafka-port")
     broker = KafkaBroker(data.kafka, port, controller_port, options.kafka_heap, zookeeper=options.zookeeper)
     return broker, reached_by(KafkaConnection(broker.bootstrap))
 

@@ -99,7 +99,7 @@ def gateway_addresses(
             f" overlap: with {count} gateways keep them {count} apart."
         )
     for one in wanted:
-        require_free(host, one)
+        require_free(host, one, "--port" if port and 0 <= one - port < count else "--ws-port")
     free = iter([one for one in free_ports(2 * count) if one not in wanted])
     ports = [
         [first + index if first else next(free) for index in range(count)] for first in (port, websocket_port)

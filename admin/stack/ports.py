@@ -56,8 +56,8 @@ def _is_free(port: int) -> bool:
     return True
 
 
-def require_free(host: str, port: int) -> None:
-    """Check that a server could listen on the port now.
+def require_free(host: str, port: int, flag: str = "--port") -> None:
+    """Check that a server could listen on the port that a flag has chosen.
 
     Raises:
         UsageError: The port is in use or not permitted.
@@ -70,8 +70,8 @@ def require_free(host: str, port: int) -> None:
     except OSError as error:
         if error.errno == errno.EADDRINUSE:
             raise UsageError(
-                f"Port {port} on {host} is in use: stop what listens there, or give another port."
+                f"Port {port} on {host} is in use: stop what listens there, or give another {flag}."
             ) from error
         # socket's own message would repeat the address.
         reason = os.strerror(error.errno) if error.errno else str(error)
-        raise UsageError(f"Cannot listen on {host}:{port} ({reason}): give another port.") from error
+        raise UsageError(f"Cannot listen on {host}:{port} ({reason}): give another {flag}.") from error

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from sluicemq.kafka.errors import KafkaConfigError
+from sluicemq.kafka.errors import KafkaConfigError, NoServersError
 from sluicemq.kafka.security import Login, Tls
 
 CONFIG_VARIABLE = "SLUICEMQ_KAFKA_CONFIG"
@@ -46,7 +46,7 @@ class KafkaConnection:
             config_file: Defaults to `SLUICEMQ_KAFKA_CONFIG`. With neither, the connection is plaintext.
 
         Raises:
-            KafkaConfigError: The file cannot be used, or there are no bootstrap servers.
+            KafkaConfigError: The file cannot be used, or the bootstrap servers are missing or invalid.
         """
         connection = cls("")
         if named := config_file or os.environ.get(CONFIG_VARIABLE):
@@ -57,9 +57,11 @@ class KafkaConnection:
             server.strip().rpartition("://")[2] for server in (bootstrap or connection.bootstrap).split(",")
         ]
         if not any(servers):
-            raise KafkaConfigError(
+            raise NoServersError(
                 "No Kafka bootstrap servers: pass --kafka HOST:PORT, or set bootstrap.servers in --kafka-config."
             )
+        for server in servers:
+            _check_port(server)
         return replace(connection, bootstrap=",".join(filter(None, servers)))
 
     @property
@@ -69,6 +71,14 @@ class KafkaConnection:
 
     def __str__(self) -> str:
         return self.bootstrap
+
+
+def _check_port(server: str) -> None:
+    _, colon, port = server.rpartition("]")[2].rpartition(":")
+    if colon and not (port.isascii() and port.isdigit() and 0 < int(port) < 1 << 16):
+        raise KafkaConfigError(
+            f"The Kafka address {server!r} has no valid port: give a number, such as 9092."
+        )
 
 
 def _read_file(path: Path) -> dict[str, Any]:

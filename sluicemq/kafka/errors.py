@@ -36,3 +36,7 @@ class KafkaAccessError(KafkaIOError):
 
 class KafkaNotReadyError(KafkaIOError):
     """Kafka is unreachable, or a topic is missing."""
+
+
+class NoServersError(KafkaConfigError):
+    """Neither an argument nor the client properties name bootstrap servers."""

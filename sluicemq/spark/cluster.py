@@ -8,6 +8,7 @@ from typing import TypedDict
 
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, MessageTopics
 from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
+from sluicemq.kafka.errors import NoServersError
 
 
 class Cluster(TypedDict, total=False):
@@ -30,7 +31,12 @@ def load_cluster(cluster: Cluster) -> tuple[KafkaConnection, MessageTopics]:
         or os.environ.get("TB_KAFKA_PREFIX", "").removesuffix(".")
         or DEFAULT_PREFIX
     )
-    return KafkaConnection.load(_servers(cluster), cluster.get("kafka_config")), MessageTopics(prefix)
+    try:
+        return KafkaConnection.load(_servers(cluster), cluster.get("kafka_config")), MessageTopics(prefix)
+    except NoServersError:
+        raise NoServersError(
+            'No Kafka bootstrap servers: pass kafka="HOST:PORT", or a kafka_config= file with bootstrap.servers.'
+        ) from None
 
 
 def has_kafka(cluster: Cluster) -> bool:
