@@ -2,6 +2,7 @@
 
 KafkaIOError
 ├── KafkaConfigError      the client properties cannot be used
+│   └── NoServersError    nothing names the bootstrap servers
 ├── OffsetsRewoundError   a partition ends before an offset that was already used
 ├── SettingsConflictError a setting differs from the cluster's
 ├── ClockConflictError    this machine's clock is far from Kafka's, and either may be wrong

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import warnings
 from collections.abc import Sequence
 from datetime import timedelta
 from functools import reduce
@@ -42,6 +43,11 @@ def select_messages(
     parsed = [NamedFilter.parse(one) for one in ([filters] if isinstance(filters, str) else filters)]
     if not parsed:
         raise TopicError("no filter is given: use # for all messages")
+    for one in parsed:
+        if any(level.endswith("*") for level in one.filter.split("/")):
+            warnings.warn(
+                f"the * in {one.filter!r} matches only itself: MQTT's wildcards are + and #", stacklevel=3
+            )
     topic = F.col("topic")
     messages = read_messages(records).where(reduce(operator.or_, (one.matches(topic) for one in parsed)))
     levels = {}

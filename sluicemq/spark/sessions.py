@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Mapping
+from typing import Any
 
 from pyspark.sql import SparkSession
 
@@ -40,6 +41,7 @@ def session(name: str | None = None, config: Mapping[str, str] | None = None) ->
         jars = [jar.absolute().as_uri() for jar in server.cached_connector()] if server.serves(spark) else []
         for jar in jars or [f"ivy://{_connector(spark)}?exclude={','.join(_IN_SPARK)}"]:
             spark.sql(f"ADD JAR '{jar}'")
+        _silence_metric_warnings(spark)
     if server.serves(spark):
         server.register_sources(spark)
     return spark
@@ -53,6 +55,15 @@ def require_connector(spark: SparkSession) -> None:
         if not server.is_classic(spark):
             remedy = f"start the Connect server with {packages}"
         raise RuntimeError(f"This Spark session has no Kafka connector: {remedy}.")
+
+
+def _silence_metric_warnings(spark: SparkSession) -> None:
+    """The web UI's listener cannot load the metric classes of an added jar, and would log that for each batch."""
+    jvm: Any = spark._jvm
+    log4j = jvm.org.apache.logging.log4j
+    log4j.core.config.Configurator.setLevel(
+        "org.apache.spark.sql.execution.ui.SQLAppStatusListener", log4j.Level.ERROR
+    )
 
 
 def _connector(spark: SparkSession) -> str:

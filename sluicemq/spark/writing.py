@@ -59,6 +59,8 @@ def write(
         ValueError: A column is missing or has the wrong type, or a row is invalid and not diverted. Other rows may be
             published.
     """
+    if messages.isStreaming:
+        raise ValueError("write takes a batch, but this DataFrame is a stream: use write_stream")
     records, options = _prepare(messages, qos, retain, order_by, max_packet_size, divert, cluster)
     try:
         _publisher(options)(records, 0)
@@ -98,6 +100,8 @@ def write_stream(
         divert: As for `write`. Each batch's progress counts them in `observedMetrics`, as `mqtt.diverted`.
         cluster: See `Cluster`.
     """
+    if not messages.isStreaming:
+        raise ValueError("write_stream takes a stream, but this DataFrame is a batch: use write")
     records, options = _prepare(messages, qos, retain, order_by, max_packet_size, divert, cluster)
     writer = records.writeStream.outputMode(output_mode)
     if checkpoint is None and messages.sparkSession.conf.get(_CHECKPOINTS, None) is None:

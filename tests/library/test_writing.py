@@ -10,6 +10,7 @@ import sluicemq.spark as mqtt
 from contracts.kafka_topics import KafkaTopic
 from contracts.publish_record import MessageProperties, PublishRecord
 from sluicemq.columns.published import published_columns
+from sluicemq.kafka.errors import KafkaConfigError
 from tests.library.messages import COLUMNS, NOW, inbox, publish
 
 pytestmark = pytest.mark.integration
@@ -146,3 +147,14 @@ def test_invalid_rows_are_diverted_and_counted(spark, broker, cluster, unique, t
         mqtt.write(batch, divert=broker.topics.inbox, **cluster)
     with pytest.raises(Exception, match=r"mistyped.*: create it"):
         mqtt.write(batch, divert="mistyped", **cluster)
+
+
+def test_first_mistakes_name_their_remedy(spark, cluster):
+    with pytest.raises(ValueError, match="use write_stream"):
+        mqtt.write(mqtt.read_stream(spark, **cluster), **cluster)
+    with pytest.raises(ValueError, match=r"use write$"):
+        mqtt.write_stream(mqtt.read(spark, **cluster), **cluster)
+    with pytest.raises(KafkaConfigError, match='pass kafka="HOST:PORT"'):
+        mqtt.read(spark)
+    with pytest.warns(UserWarning, match="wildcards are"):
+        mqtt.read(spark, "city/*", **cluster)
