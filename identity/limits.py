@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 from configuration.rates import parse_windows
@@ -69,7 +70,8 @@ def _value(text: str) -> str | None:
 
 def _count(text: str, name: str) -> int | None:
     try:
-        return None if _value(text) is None else int(text)
+        # pandas writes 2.0 in a column with empty cells. 2.000 may mean two thousand.
+        return None if _value(text) is None else int(re.sub(r"[.,]00?$", "", text.strip()))
     except ValueError:
         raise _invalid_count(name) from None
 

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import re
 import tomllib
+from collections.abc import Iterator
+from difflib import get_close_matches
 from pathlib import Path
-from typing import Self
+from types import UnionType
+from typing import Any, Self, get_args, get_origin
 
 from pydantic import Field, ValidationError, model_validator
 
@@ -18,6 +21,8 @@ from sluicemq.formats.text_files import TextFileError, read_text
 from telemetry.escaping import printable
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
+_FILTER_KEYS = ("filters", "filter", "topics", "topic")
+"""The tables have different names for their MQTT topics."""
 _PROBLEMS = {
     "extra_forbidden": "unknown key; docs/integrations.md lists the keys",
     "missing": "it is missing",
@@ -69,12 +74,36 @@ def read_integrations(file: Path) -> Integrations:
     except tomllib.TOMLDecodeError as error:
         raise ConfigurationError(f"{file} is not TOML: {error}.") from None
     except ValidationError as error:
-        raise ConfigurationError(printable(f"{file}: {_describe(error)}.")) from None
+        raise ConfigurationError(
+            "\n".join(printable(f"{file}: {one}.") for one in _describe(error))
+        ) from None
 
 
-def _describe(errors: ValidationError) -> str:
-    # A misspelled key is also a missing one, and its spelling says more.
-    error = min(errors.errors(), key=lambda one: one["type"] != "extra_forbidden")
-    place = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in error["loc"])
-    problem = error["msg"].removeprefix("Value error, ").replace("Input should", "it should")
-    return ": ".join(filter(None, (place[1:], _PROBLEMS.get(error["type"], problem))))
+def _describe(error: ValidationError) -> Iterator[str]:
+    errors = error.errors()
+    meant = {one["loc"]: _nearest_key(one["loc"]) for one in errors if one["type"] == "extra_forbidden"}
+    # A misspelled key is also a missing one, and a list of invalid items is also too short.
+    implied = {("missing", (*place[:-1], key)) for place, key in meant.items()}
+    implied |= {("too_short", one["loc"][:length]) for one in errors for length in range(len(one["loc"]))}
+    for one in errors:
+        if (one["type"], one["loc"]) in implied:
+            continue
+        place = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in one["loc"])
+        problem = one["msg"].removeprefix("Value error, ").replace("Input should", "it should")
+        problem = _PROBLEMS.get(one["type"], problem)
+        if key := meant.get(one["loc"]):
+            problem = f"unknown key; the nearest is {key}"
+        yield ": ".join(filter(None, (place[1:], problem)))
+
+
+def _nearest_key(place: tuple[int | str, ...]) -> str | None:
+    """Among the keys of the table that has an unknown one."""
+    kind: Any = Integrations
+    for part in place[:-1]:
+        if is_table := isinstance(kind, type) and issubclass(kind, Table):
+            kind = kind.model_fields[part].annotation
+        if not is_table or get_origin(kind) is UnionType:
+            kind = next((one for one in get_args(kind) if hasattr(one, "model_fields")), None)
+    keys, given = list(getattr(kind, "model_fields", ())), str(place[-1]).lower()
+    synonyms = [key for key in _FILTER_KEYS if key in keys] if given in _FILTER_KEYS else []
+    return next(iter(synonyms or get_close_matches(given, keys, 1)), None)

@@ -19,7 +19,7 @@ from identity.dump import dump_rows, is_loaded, load_rows
 from identity.errors import InvalidError
 from identity.imports.credentials_export import export_credentials
 from identity.imports.credentials_file import import_credentials
-from identity.limits import Limits
+from identity.limits import Limits, with_typed_limits
 from identity.models import CredentialsRow
 from identity.passwords import hash_password, scram_verifiers
 from identity.providers.anonymous import AnonymousProvider
@@ -159,3 +159,10 @@ def test_credentials_can_be_changed_while_their_new_password_is_hashed(stored, m
     monkeypatch.setattr("identity.passwords.hash_password", hash_slowly)
     stored.set_password("ann", "new")
     assert (stored.get("ann").password_hash, stored.get("ann").is_enabled) == (new, True)
+
+
+def test_a_limit_may_have_the_decimals_of_a_spreadsheet():
+    assert with_typed_limits(Limits(), "2.0", None, "30,00") == Limits(2, None, 30)
+    for text in ("2.5", "2.000", ".0"):
+        with pytest.raises(InvalidError, match="whole number"):
+            with_typed_limits(Limits(), text, None, None)

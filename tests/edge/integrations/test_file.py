@@ -66,3 +66,19 @@ def test_a_file_from_windows_reads_like_a_clean_one(tmp_path, encoding):
     clean = read_integrations(file := written(tmp_path, BRIDGE + WEBHOOK))
     file.write_text(BRIDGE + WEBHOOK, encoding, newline="\r\n")
     assert read_integrations(file) == clean
+
+
+def test_all_errors_are_reported_with_the_nearest_keys(tmp_path):
+    text = (
+        BRIDGE.replace("filter", "topic")
+        + WEBHOOK.replace("filters", "topics")
+        + "batchsize = 2\nmax_rate = 0"
+    )
+    with pytest.raises(ConfigurationError) as raised:
+        read_integrations(written(tmp_path, text))
+    assert {line.partition(": ")[2] for line in str(raised.value).splitlines()} == {
+        "bridge.b.topics[0].topic: unknown key; the nearest is filter.",
+        "webhook.w.topics: unknown key; the nearest is filters.",
+        "webhook.w.batchsize: unknown key; the nearest is batch_size.",
+        "webhook.w.max_rate: it should be greater than 0.",
+    }
