@@ -49,6 +49,8 @@ class Counters:
     """TCP connections whose TLS handshake or PROXY header failed or timed out."""
     connects_turned_away: int = 0
     """Clients closed without a CONNACK because the node was busy, stopping or cut off from Kafka."""
+    sessions_not_kept: int = 0
+    """CONNECTs that asked for a persistent session, and got a clean one because the cluster has no store."""
     connects_abandoned: int = 0
     """Clients that left while they waited for their turn."""
     connects: int = 0

@@ -82,7 +82,10 @@ class Page:
         if len(versions) > 1:  # an upgrade is under way
             parts += [plain(f"version {version}: {listed(names)}") for version, names in versions.items()]
         parts += [Text.assemble(("! ", _BAD), plain(warning)) for warning in overview.warnings]
-        parts += [Text.assemble(("! ", "yellow"), plain(warning)) for warning in overview.security_warnings]
+        parts += [
+            Text.assemble(("! ", "yellow"), plain(warning))
+            for warning in overview.security_warnings + overview.notices
+        ]
         return Group(*parts)
 
     def _numbers(self, overview: Overview, router: RouterDetails, width: int) -> Table:

@@ -11,6 +11,7 @@ from statistics import median
 
 from admin.cluster.drops import Drops, MostDropped, drops_of, most_dropped_of
 from admin.cluster.integrations import IntegrationSummary, integrations_of
+from admin.cluster.notices import notices
 from admin.cluster.problems import Cause, Problem, problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, Seen, StateView
@@ -105,6 +106,8 @@ class Overview:
     """`warnings` and then `security_warnings`, grouped by cause."""
     disk: DiskState | None = None
     """Kafka's, as a router last saw it."""
+    notices: list[str] = field(default_factory=list)
+    """Features that are off, which do not affect health."""
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -151,6 +154,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         drops=drops_of(view),
         most_dropped=most_dropped_of(view),
         security_warnings=[problem.text for problem in insecure],
+        notices=list(notices(view)),
         warning_groups=[
             WarningGroup(cause.value, [problem.text for problem in group])
             for cause, group in groupby(found + insecure, attrgetter("cause"))

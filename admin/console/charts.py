@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-COLOURS = ("#0d8c99", "#c9730a", "#8461d6", "#cc4b6c", "#5f8a1f", "#4a7fd0")
-"""Chosen to be distinguishable with colour blindness."""
+COLOURS = ("#0d8c99", "#c9730a", "#8461d6", "#cc4b6c", "#5f8a1f", "#4a7fd0", "#8a8f94", "#8f5b3c")
+"""Chosen to be distinguishable with colour blindness. No chart with fixed series has more of them."""
 LEGEND_ROW_SIZE = 4
 """Names that fit into one line of the legend."""
 _GRID = "rgba(128, 150, 155, 0.25)"
@@ -24,7 +24,9 @@ class Series:
     points: Sequence[Point]
 
 
-def lines(series: Sequence[Series], *, unit: str = "", is_stacked: bool = False) -> dict[str, Any]:
+def lines(
+    series: Sequence[Series], *, unit: str = "", is_stacked: bool = False, is_count: bool = False
+) -> dict[str, Any]:
     """Return the options of a line chart."""
     return {
         "color": list(COLOURS),
@@ -56,6 +58,7 @@ def lines(series: Sequence[Series], *, unit: str = "", is_stacked: bool = False)
         "yAxis": {
             "type": "value",
             "min": 0,
+            "minInterval": 1 if is_count else 0,
             "name": "",
             "axisLabel": {"formatter": f"{{value}}{f' {unit}' if unit else ''}"},
             "splitNumber": 4,

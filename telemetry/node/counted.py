@@ -45,6 +45,11 @@ COUNTED = (
         "reason",
     ),
     Counted("clients_accepted", "MQTT connections accepted.", "connects"),
+    Counted(
+        "sessions_not_kept",
+        "Requests for a persistent session in a cluster without a store.",
+        "sessions_not_kept",
+    ),
     Counted("clients_refused", "CONNECTs rejected.", "refused"),
     Counted(
         "clients_unauthorized",

@@ -11,6 +11,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.pages.credentials_form import CredentialsForm
 from admin.console.pages.credentials_import import ImportForm, Report, show_findings
 from admin.console.pages.credentials_limits import open_limits
+from admin.console.pages.providers import show_open_access
 from admin.console.rule_text import rules_cell
 from admin.console.shell import console_page
 from admin.console.view import View
@@ -32,6 +33,8 @@ async def credentials(view: View) -> None:
         "Credentials",
         "Client credentials with their rules and limits, which apply to connected clients within two seconds.",
     )
+    with view.showing_errors():
+        show_open_access((await view.calls.get("/authentication"))["nodes"])
 
     findings = ui.element("div").classes("notices")
     listing: Listing

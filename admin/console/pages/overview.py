@@ -84,6 +84,7 @@ async def overview(view: View) -> None:
             "router": "Router",
         }
     )
+    notices = ui.element("div").classes("notices")
     disk = ui.label().classes("soft")
     drops = ui.element("section").classes("card")
     drops.set_visibility(False)
@@ -106,6 +107,9 @@ async def overview(view: View) -> None:
         else:
             warnings.show("No component reports a problem.", "good")
         _show_figures(figures, found)
+        with notices.clear():
+            for text in found["notices"]:
+                notice(text, "warn")
         disk.set_text(_disk_line(DiskState(**found["disk"])) if found["disk"] else "")
         disk.set_visibility(bool(found["disk"]))
         _show_drops(drops, found["drops"], found["most_dropped"])
@@ -141,7 +145,7 @@ def _chart(title: str) -> ui.echart:
 
 
 def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
-    messages, sessions, router, nodes = (found[key] for key in ("messages", "sessions", "router", "nodes"))
+    messages, sessions, router = (found[key] for key in ("messages", "sessions", "router"))
     figures.set("in", rate(messages["in_per_s"]), "per second")
     figures.set("out", rate(messages["out_per_s"]), "per second")
     figures.set("dropped", rate(messages["dropped_per_s"]), "per second")
@@ -152,10 +156,8 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
     else:
         figures.set("latency", f"{router['latency_p50_ms']:.1f} ms", f"p99 {router['latency_p99_ms']:.1f} ms")
     state, _ = router_state(router)
-    silent = f", {listed(nodes['silent'])} unresponsive" if nodes["silent"] else ""
     standbys = sum(one["state"] == "standby" for one in found["routers"])
-    ready = f"{counted(standbys, 'standby')}, " if standbys else ""
-    figures.set("router", state, f"{ready}{counted(nodes['living'], 'node')}{silent}")
+    figures.set("router", state, counted(standbys, "standby") if standbys else "no standby")
 
 
 def _disk_line(disk: DiskState) -> str:
@@ -191,7 +193,7 @@ def _options(name: str, samples: Sequence[dict[str, Any]]) -> dict[str, Any]:
                 [line(word.capitalize(), "messages", f"{word}_per_s") for word in ("in", "out", "dropped")]
             )
         case "sessions":
-            return lines([line("Connected", "connected"), line("All", "sessions")])
+            return lines([line("Connected", "connected"), line("All", "sessions")], is_count=True)
         case "latency":
             return lines([line("p50", "latency_p50_ms"), line("p99", "latency_p99_ms")], unit="ms")
         case _:

@@ -6,6 +6,7 @@ from typing import Any
 
 from nicegui import ui
 
+from admin.cluster.notices import access_notices
 from admin.console.dialogs import confirm, confirm_removal, form_dialog
 from admin.console.listing import Action, Cell, Column, Listing, Row, from_rows
 from admin.console.pages.provider_form import ProviderForm
@@ -45,6 +46,7 @@ class _Order:
 
     async def show(self) -> None:
         """Add the notices and both tables to the page."""
+        show_open_access(self._nodes)
         overriding = [node["node"] for node in self._nodes if node["source"] == ENVIRONMENT]
         if overriding:
             notice(
@@ -152,6 +154,12 @@ class _Order:
             provider = await self._view.calls.get(f"/authentication/providers/{row['name']}")
             form = ProviderForm(self._view, provider, self._refresh)
             form_dialog(f"Settings of {row['name']}", "Save", form.fill, form.submit)
+
+
+def show_open_access(nodes: list[Row]) -> None:
+    """Add a banner if anybody can connect to some of the `nodes` of `/authentication`."""
+    for text in access_notices({node["node"]: node["providers"] for node in nodes}):
+        notice(text, "warn")
 
 
 def provider_state(name: str, stored: list[str] | None, nodes: list[Row]) -> Cell:

@@ -26,8 +26,10 @@ class ConnectPolicy:
 
     def __init__(self, context: EdgeContext) -> None:
         config = context.config
-        self._node, self._context = config.node, context
-        self._types, self._longest = config.client_types, config.longest_sessions
+        self._node = config.node
+        self._context = context
+        self._types = config.client_types
+        self._longest = config.longest_sessions
 
     def apply(self, connection: Connection, packet: Connect) -> SessionHandle | ReasonCode:
         """Set the connection's client id, headers and will. Returns its handle, or why it is rejected."""
@@ -52,6 +54,8 @@ class ConnectPolicy:
         if is_integration and not (can_keep and proven == APPLICATION):
             # As a DEVICE it would lose its queue now, and the oldest messages of each later outage.
             return ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR
+        if not self._context.has_store and self._longest.of_connect(packet):
+            self._note_not_kept(client_id)
         expiry = self._longest.of_connect(packet) if can_keep else 0
         return SessionHandle(
             client_id,
@@ -65,6 +69,16 @@ class ConnectPolicy:
             warning="" if is_integration else types.warning(client_id, expiry > 0),
             is_integration=is_integration,
         )
+
+    def _note_not_kept(self, client_id: str) -> None:
+        counters = self._context.counters
+        if not counters.sessions_not_kept:
+            log.warning(
+                "Client %r asks for a persistent session, but the cluster has no session store, so nothing is queued"
+                " for offline clients: set SLUICEMQ_STORE. Further such clients are only counted",
+                client_id[:80],
+            )
+        counters.sessions_not_kept += 1
 
 
 def _will(connection: Connection, packet: Connect) -> Publish | None:

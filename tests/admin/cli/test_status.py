@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import subprocess
 import sys
 from dataclasses import replace
@@ -21,7 +22,7 @@ from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
 from contracts.client_drops import ClientDrops
 from contracts.session_census import Census
-from contracts.state_record import AdmissionState, FailingCheck
+from contracts.state_record import AdmissionState, Authentication, FailingCheck
 from tests.admin.cluster.fakes import (
     ACTIVE,
     COORDINATOR,
@@ -318,3 +319,19 @@ def test_a_draining_node_says_so():
     rows = [line.split()[:2] for line in shown(fakes)]
     assert ["gw1", "draining"] in rows
     assert ["gw2", "running"] in rows
+
+
+@pytest.mark.parametrize(
+    ("providers", "asked", "said"),
+    [
+        (("basic",), 0, []),
+        ((), 0, ["Authentication is off"]),
+        (("basic", "anonymous"), 3, ["Anybody can connect", "Persistent sessions are"]),
+    ],
+)
+def test_features_that_are_off_are_named(monkeypatch, providers, asked, said):
+    fakes = whole()
+    state = replace(GATEWAY, authentication=Authentication(providers), counters={"sessions_not_kept": asked})
+    fakes.states.say(state, replace(state, node="gw2"))
+    exit_status, text = run(fakes, monkeypatch, "--once")
+    assert (exit_status, re.findall(r"^! (\w+ \w+ \w+)", text, re.MULTILINE)) == (0, said)

@@ -1,4 +1,4 @@
-"""The overview page in an outage."""
+"""The overview page in an outage, and the banner of a cluster without authentication."""
 
 import pytest
 from playwright.sync_api import expect
@@ -28,3 +28,11 @@ def test_the_worst_problem_and_the_figures_need_no_scrolling(visit):
     # The list stays open when the page replaces its contents.
     last.element_handle().wait_for_element_state("hidden", timeout=1000 * REFRESH_SECONDS + TIMEOUT_MS)
     expect(last).to_be_visible()
+
+
+@pytest.mark.parametrize("console", [FAILURES], indirect=True, ids=["outage"])
+def test_pages_say_that_anybody_can_connect(visit):
+    visitor = visit(UserRole.ADMINISTRATOR)
+    for place in ("/", "/credentials", "/providers"):
+        visitor.page.goto(visitor.url + place)
+        expect(visitor.page.get_by_text("Authentication is off on gw1")).to_be_in_viewport()

@@ -243,14 +243,17 @@ async def test_concurrent_connects_leave_one_connection(
 
 
 async def test_a_gateway_without_a_store_offers_no_sessions(
-    start: Starting, unique: Callable[[str], str]
+    start: Starting, unique: Callable[[str], str], caplog: pytest.LogCaptureFixture
 ) -> None:
-    _, address = await start("gw1", persistence_store=None)
+    gateway, address = await start("gw1", persistence_store=None)
     name = unique("n")
     client = await join(address, name, 60)
     assert client.connected.result().properties.session_expiry_interval == 0
     client.drop()
     assert not present(await join(address, name, 60))
+    await join(address, unique("clean"), 0)
+    assert gateway.counters.sessions_not_kept == 2
+    assert caplog.text.count("set SLUICEMQ_STORE") == 1
 
 
 async def test_an_earlier_incarnation_does_not_block_the_client_id(
