@@ -54,6 +54,8 @@ class ListenerSection(Section):
 
     proxied: Annotated[bool, Env("MQTT_PROXY_PROTOCOL_ENABLED")] = False
     """Require a PROXY protocol header on all listeners."""
+    trusted_proxies: Names = ()
+    """Comma-separated addresses and networks of the HTTP proxies whose `X-Forwarded-For` names a WebSocket client."""
     handshake_timeout: Annotated[float, Field(gt=0), Env("SLUICEMQ_HANDSHAKE_TIMEOUT_SEC")] = 30.0
     """Seconds for the PROXY header and the client's first byte, and again for the TLS handshake."""
     preferred_clients: Names = ()

@@ -121,7 +121,7 @@ class Connection(ClientState, asyncio.Protocol):
         """Whether its output exceeds `max_unsent_bytes` or the node's budget, so that QoS 0 is dropped."""
         self.max_unsent_bytes = max_unsent_bytes
         self.origin: tuple[str, int] | None = None
-        """The client's host and port: from a trusted PROXY header, or else from the socket at CONNECT."""
+        """The client's host and port: from a trusted proxy, or else from the socket at CONNECT."""
         self.left: Callable[[Connection], None] | None = None
         """Called when the socket has closed, for the connection limit."""
         self.on_flush: Callable[[], None] | None = None

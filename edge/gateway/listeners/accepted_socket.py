@@ -8,11 +8,11 @@ import select
 import socket
 import time
 from dataclasses import dataclass
-from ipaddress import IPv4Network, IPv6Network, ip_address
 from typing import Protocol
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.address_rates import AddressRates
+from edge.gateway.listeners.addresses import Networks, is_in
 from edge.gateway.listeners.certificates import Certificates
 from edge.gateway.listeners.proxy_header import ProxyHeader, ProxyHeaderError
 from edge.mqtt.errors import RemoteProtocolError
@@ -42,10 +42,12 @@ class Guards:
     """Includes connections that wait or are being checked; 0 for no limit."""
     rates: AddressRates | None = None
     """Shared by all listeners; None for no limit."""
-    preferred: tuple[IPv4Network | IPv6Network, ...] = ()
+    preferred: Networks = ()
     """The networks whose clients pass the others."""
     yields_after: float = math.inf
     """Seconds after which an unfinished handshake makes room for a new socket, at a limit."""
+    http_proxies: Networks = ()
+    """The networks whose `X-Forwarded-For` is trusted."""
 
 
 class Port(Protocol):
@@ -83,7 +85,9 @@ class AcceptedSocket:
 
     def __init__(self, port: Port, accepted: socket.socket, address: object) -> None:
         """Call `read_start` next."""
-        self._port, self._socket, self._address = port, accepted, address
+        self._port = port
+        self._socket = accepted
+        self._address = address
         self._header = ProxyHeader() if port.guards.is_proxied else None
         self._origin: tuple[str, int] | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -113,13 +117,8 @@ class AcceptedSocket:
             port.spoke(self)
 
     def is_preferred(self) -> bool:
-        """See `WaitingSocket`. Behind a proxy, the client's own address counts."""
-        address, networks = self._origin or self._address, self._port.guards.preferred
-        if not networks or not isinstance(address, tuple):
-            return False
-        host = ip_address(address[0])
-        host = getattr(host, "ipv4_mapped", None) or host
-        return any(host in network for network in networks)
+        """See `WaitingSocket`. With a PROXY header, the client's own address counts."""
+        return is_in(self._port.guards.preferred, self._origin or self._address)
 
     def has_left(self) -> bool:
         """See `WaitingSocket`."""

@@ -13,11 +13,13 @@ import os
 import socket
 import time
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
 from edge.gateway.listeners.accepted_socket import AcceptedSocket, Guards
+from edge.gateway.listeners.addresses import forwarded_origin, is_in
+from edge.gateway.listeners.websocket import WebSocket
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
@@ -47,8 +49,10 @@ class GuardedPort:
         """`make_room` returns whether the process can spare a descriptor for one more client."""
         self.guards = guards
         self.loop = asyncio.get_running_loop()
-        self._shell, self._counters = shell, counters
-        self._admission, self._make_room = admission, make_room
+        self._shell = shell
+        self._counters = counters
+        self._admission = admission
+        self._make_room = make_room
         self._sockets: list[socket.socket] = []
         self._unread: OrderedDict[AcceptedSocket, None] = OrderedDict()
         self._opening: OrderedDict[AcceptedSocket, float] = OrderedDict()
@@ -115,7 +119,16 @@ class GuardedPort:
     # from accepted sockets
 
     def is_within_rate(self, address: object) -> bool:
-        """See `Port`."""
+        """See `Port`. The client of a trusted HTTP proxy is checked at its upgrade request."""
+        return is_in(self.guards.http_proxies, address) or self._spend_rate(address)
+
+    def _admit_forwarded(self, connection: Connection, peer: tuple[str, int], headers: Sequence[str]) -> bool:
+        if not is_in(self.guards.http_proxies, peer):
+            return True
+        connection.origin = forwarded_origin(self.guards.http_proxies, peer, headers)
+        return self._spend_rate(connection.origin)
+
+    def _spend_rate(self, address: object) -> bool:
         rates = self.guards.rates
         if rates is None or not isinstance(address, tuple) or rates.admit(str(address[0]), self.loop.time()):
             return True
@@ -135,6 +148,8 @@ class GuardedPort:
         """See `Port`."""
         connection, protocol = self._shell()
         connection.left = self.closed
+        if self.guards.http_proxies and isinstance(protocol, WebSocket):
+            protocol.admit_forwarded = self._admit_forwarded
         del self._unread[accepted]
         self._opening[accepted] = time.monotonic()
         self._connections.add(connection)

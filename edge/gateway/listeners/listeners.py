@@ -39,7 +39,8 @@ class Listeners:
         rates: AddressRates | None = None,
         connect_timeout: float = _DEFAULT_LIMITS.connect_timeout,
     ) -> None:
-        self._config, self._connect_timeout = config, connect_timeout
+        self._config = config
+        self._connect_timeout = connect_timeout
         self._connection = connection
         self._counters = counters
         self._admission = admission
@@ -152,6 +153,7 @@ class Listeners:
             rates=self._rates,
             preferred=config.preferred_networks(listener),
             yields_after=self._connect_timeout,
+            http_proxies=config.http_proxies(listener),
         )
 
     def _shell(self) -> tuple[Connection, asyncio.Protocol]:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Network, IPv6Network, ip_network
+from ipaddress import ip_network
 from typing import Self
 
 from pydantic import field_validator, model_validator
 
 from configuration.sections.listeners import ListenerSection, TlsSection
 from edge.gateway.errors import CertificateFilesError
+from edge.gateway.listeners.addresses import Networks
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
 
 _LISTENERS = ("tcp", "tls", "ws", "wss")
@@ -25,9 +26,13 @@ class ListenerSettings(ListenerSection, TlsSection):
         if self.tls_certificate is None:
             return None
         return CertificateFiles(
-            self.tls_certificate, self.tls_key, self.tls_key_password,
-            self.tls_client_auth, self.tls_client_authorities, self.client_revocations,
-        )  # fmt: skip
+            self.tls_certificate,
+            self.tls_key,
+            self.tls_key_password,
+            self.tls_client_auth,
+            self.tls_client_authorities,
+            self.client_revocations,
+        )
 
     @property
     def wss_files(self) -> CertificateFiles | None:
@@ -59,10 +64,27 @@ class ListenerSettings(ListenerSection, TlsSection):
             loaded[name] = Certificates(name, files)
         return loaded
 
-    def preferred_networks(self, listener: str) -> tuple[IPv4Network | IPv6Network, ...]:
+    def preferred_networks(self, listener: str) -> Networks:
         """Those whose clients go first on a listener."""
         names = ("0.0.0.0/0", "::/0") if listener in self.preferred_clients else self.preferred_clients
         return tuple(ip_network(name, strict=False) for name in names if name not in _LISTENERS)
+
+    def http_proxies(self, listener: str) -> Networks:
+        """Those whose `X-Forwarded-For` a listener reads."""
+        names = self.trusted_proxies if listener in ("ws", "wss") else ()
+        return tuple(ip_network(name, strict=False) for name in names)
+
+    @field_validator("trusted_proxies")
+    @classmethod
+    def _trusted_proxies_are_networks(cls, names: tuple[str, ...]) -> tuple[str, ...]:
+        for name in names:
+            try:
+                ip_network(name, strict=False)
+            except ValueError:
+                raise ValueError(
+                    f"{name!r} is no address: write one, or a network such as 10.1.0.0/16"
+                ) from None
+        return names
 
     @field_validator("preferred_clients")
     @classmethod

@@ -6,7 +6,7 @@ It is the socket's protocol and the connection's transport, so deadlines and bac
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -41,6 +41,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         "_timer",
         "_transport",
         "_websocket",
+        "admit_forwarded",
     )
 
     def __init__(self, connection: Connection, maximum_message_size: int) -> None:
@@ -56,6 +57,8 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         self._is_closing = False
         self._is_slow = False
         self._pong = b""
+        self.admit_forwarded: Callable[[Connection, tuple[str, int], Sequence[str]], bool] | None = None
+        """Gets the peer and the values of `X-Forwarded-For`. Returns whether the client is within its rate."""
 
     # the socket's side
 
@@ -192,6 +195,12 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         ):
             # The library raises an exception when it quotes such a value.
             return self._websocket.reject(HTTPStatus.BAD_REQUEST, "Upgrade headers must be ASCII.\n")
+        if self.admit_forwarded is not None:
+            peer = self._connection.origin or self.get_extra_info("peername")
+            if not self.admit_forwarded(self._connection, peer, request.headers.get_all("X-Forwarded-For")):
+                return self._websocket.reject(
+                    HTTPStatus.TOO_MANY_REQUESTS, "This address connects too often.\n"
+                )
         return self._websocket.accept(request)
 
     def _reject(self, response: Response) -> None:
