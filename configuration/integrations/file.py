@@ -7,8 +7,7 @@ import tomllib
 from collections.abc import Iterator
 from difflib import get_close_matches
 from pathlib import Path
-from types import UnionType
-from typing import Any, Self, get_args, get_origin
+from typing import Any, Self, get_args
 
 from pydantic import Field, ValidationError, model_validator
 
@@ -74,9 +73,7 @@ def read_integrations(file: Path) -> Integrations:
     except tomllib.TOMLDecodeError as error:
         raise ConfigurationError(f"{file} is not TOML: {error}.") from None
     except ValidationError as error:
-        raise ConfigurationError(
-            "\n".join(printable(f"{file}: {one}.") for one in _describe(error))
-        ) from None
+        raise ConfigurationError(printable(f"{file}: {'. '.join(_describe(error))}.")) from None
 
 
 def _describe(error: ValidationError) -> Iterator[str]:
@@ -98,12 +95,12 @@ def _describe(error: ValidationError) -> Iterator[str]:
 
 def _nearest_key(place: tuple[int | str, ...]) -> str | None:
     """Among the keys of the table that has an unknown one."""
-    kind: Any = Integrations
+    table: Any = Integrations
     for part in place[:-1]:
-        if is_table := isinstance(kind, type) and issubclass(kind, Table):
-            kind = kind.model_fields[part].annotation
-        if not is_table or get_origin(kind) is UnionType:
-            kind = next((one for one in get_args(kind) if hasattr(one, "model_fields")), None)
-    keys, given = list(getattr(kind, "model_fields", ())), str(place[-1]).lower()
+        if hasattr(table, "model_fields"):
+            table = table.model_fields[part].annotation
+        else:  # a dict or a list of tables
+            table = next((one for one in get_args(table) if hasattr(one, "model_fields")), None)
+    keys, given = list(getattr(table, "model_fields", ())), str(place[-1]).lower()
     synonyms = [key for key in _FILTER_KEYS if key in keys] if given in _FILTER_KEYS else []
     return next(iter(synonyms or get_close_matches(given, keys, 1)), None)

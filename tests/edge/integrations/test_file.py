@@ -1,5 +1,7 @@
 """Mistakes in the tables of bridges and webhooks."""
 
+import re
+
 import pytest
 
 from configuration.errors import ConfigurationError
@@ -76,7 +78,7 @@ def test_all_errors_are_reported_with_the_nearest_keys(tmp_path):
     )
     with pytest.raises(ConfigurationError) as raised:
         read_integrations(written(tmp_path, text))
-    assert {line.partition(": ")[2] for line in str(raised.value).splitlines()} == {
+    assert set(re.split(r"(?<=\.) ", str(raised.value).partition(": ")[2])) == {
         "bridge.b.topics[0].topic: unknown key; the nearest is filter.",
         "webhook.w.topics: unknown key; the nearest is filters.",
         "webhook.w.batchsize: unknown key; the nearest is batch_size.",
