@@ -29,7 +29,7 @@ class Stall:
     connects: list[float]
     """At the other gateways."""
     disconnected: int
-    """Of the site's publisher and subscriber."""
+    """The lost connections of the site's publisher and subscriber."""
     messages: int
     """Due to be sent during the stall, half in each direction."""
     missing: int

@@ -44,7 +44,7 @@ class SecuredKafka:
         self.folder = folder
         self.certificates = write_certificates(folder)
         self.password = secrets.token_hex(16)
-        """Of both users."""
+        """The password of both users."""
         ports = iter(free_ports(2 * len(BROKERS)))
         self._addresses = {broker: f"{LOOPBACK}:{next(ports)}" for broker in BROKERS}
         self._controllers = {broker: f"{LOOPBACK}:{next(ports)}" for broker in BROKERS}

@@ -43,7 +43,7 @@ class Observations:
     """By subscriber, each message's first arrival."""
     attempts: list[Attempt] = field(default_factory=list)
     dropped: int = 0
-    """Of the publisher and the subscribers."""
+    """The lost connections of the publisher and the subscribers."""
     wills: int = 0
 
     @property

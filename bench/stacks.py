@@ -81,7 +81,7 @@ class SinkStack:
     store: str
     store_folder: Path
     partitions: int
-    """Of `tbmq.msg.persisted`."""
+    """The partitions of `tbmq.msg.persisted`."""
     supervisor: Supervisor
 
     @property

@@ -45,7 +45,7 @@ class RecordedSetting:
     """Who chose the value, such as `gw1`."""
     revision: int = 1
     location: str = ""
-    """Of a store: its URL without login and options. Several locations can name one store."""
+    """A store's URL without login and options. Several locations can name one store."""
     emptied_at_ms: int = 0
     """When the sink last found the store empty; 0 if it never has."""
 

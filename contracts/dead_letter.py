@@ -41,7 +41,7 @@ class Document(msgspec.Struct, omit_defaults=True):
     user_properties: tuple[tuple[str, str], ...] | None = None
     error: str | None = None
     direction: str | None = None
-    """Of a dead letter since 0.4.0."""
+    """Where a dead letter was going; None if its worker was older than 0.4.0."""
 
     @property
     def payload_bytes(self) -> bytes:
@@ -68,9 +68,10 @@ def decode_letter(text: bytes) -> Document:
 
 
 def resent_headers(name: str, letter: Document) -> Headers:
-    """Of the routed record for an integration's own Kafka topic. Its value is the letter's payload."""
+    """The headers of the routed record for an integration's own Kafka topic. Its value is the letter's payload."""
     origin = Document(letter.id, letter.time, "", letter.qos, letter.retain)
-    origin.error, origin.direction = letter.error, letter.direction
+    origin.error = letter.error
+    origin.direction = letter.direction
     added = [(_TOPIC_PROPERTY, letter.topic), (_ORIGIN_PROPERTY, msgspec.json.encode(origin).decode())]
     marked = msgspec.structs.replace(letter, user_properties=(*(letter.user_properties or ()), *added))
     topic = integration_session.resent_topic(name)

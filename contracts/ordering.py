@@ -22,7 +22,7 @@ MAX_RULES = 32
 """Every publish is matched against the rules."""
 MAX_RULE_LENGTH = 256
 RULES_KEY_PREFIX = b"ordering/"
-"""Of the records in `tbmq.sys.state` that hold rules."""
+"""The key prefix of the records in `tbmq.sys.state` that hold rules."""
 BY_RECORD_KEY = -1
 """As a partition: the producer hashes the record's key."""
 
@@ -136,4 +136,4 @@ def _compile(pattern: str) -> re.Pattern[bytes]:
 
 
 DEFAULT_RULES = OrderingRules((SPARKPLUG,))
-"""Of a new cluster."""
+"""The rules of a new cluster."""

@@ -94,7 +94,7 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     is_listed: bool = False
     """Whether it is from a list record. Its other recipients' messages then have the same `headers` object."""
     digest: bytes = b""
-    """Of a large payload that other messages have too, usually as the same object."""
+    """The digest of a large payload that other messages have too, usually as the same object."""
 
     def __post_init__(self) -> None:
         if not self.memory_bytes:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 ROUTES_PER_DEVICE = 4
-"""Of a persistent session with two subscriptions of its own at QoS 1."""
+"""The routes of a persistent session with two subscriptions of its own at QoS 1."""
 DEFAULT_HEAP_MIB = 640
 """The router's in spark-defaults.conf."""
 
@@ -31,7 +31,7 @@ def devices_for_heap(mib: int) -> int:
 
 
 def client_partitions(devices: int | None) -> int:
-    """Of the session topics and of `tbmq.msg.persisted` in a new cluster, which can then use as many coordinators."""
+    """The partitions of the session topics and of `tbmq.msg.persisted` in a new cluster: its most coordinators."""
     count = _FEWEST_PARTITIONS
     while count * _DEVICES_PER_PARTITION < (devices or 0) and count < _MOST_PARTITIONS:
         count *= 2

@@ -158,7 +158,7 @@ class GatewayState:
     memory_bytes: int | None = None
     """Resident; null outside Linux."""
     cpu_percent: float = 0.0
-    """Of one processor, over the last interval."""
+    """The share of one processor, over the last interval."""
     router: RouterSeen = RouterSeen()
     authentication: Authentication = Authentication()
     share_strategies: Mapping[str, str] = field(default_factory=dict)
@@ -237,7 +237,7 @@ class RouterState:
     last_rollover_ms: int | None = None
     """How long the last one took."""
     restarts: int = 0
-    """Of its query or its process since the last clean stop, excluding rollovers."""
+    """Restarts of its query or its process since the last clean stop, excluding rollovers."""
     last_failure: str | None = None
     quarantine: tuple[str, ...] = ()
     """Kafka topics that are skipped because they are missing."""
@@ -262,7 +262,7 @@ class RouterState:
     """Messages that it has dropped since it started, by the `reason` of its metric."""
     dropped_per_s: float = 0.0
     failures_in_a_row: int = 0
-    """Of its query or its process, since a marker last came through."""
+    """Failures of its query or its process, since a marker last came through."""
     record_format: int = 1
     """The newest that it knows (`contracts.record_format`)."""
     disk: DiskState | None = None
@@ -281,7 +281,7 @@ class SinkState:
     """`starting`, `running`, `failed` or `stopped`."""
     version: str = ""
     restarts: int = 0
-    """Of its query or its process, since the last clean stop."""
+    """Restarts of its query or its process, since the last clean stop."""
     failing: tuple[FailingCheck, ...] = ()
     store_id: str | None = None
     """The id of the session sink's store, once it is known."""
@@ -290,7 +290,7 @@ class SinkState:
     dropped_per_s: float = 0.0
     last_failure: str | None = None
     failures_in_a_row: int = 0
-    """Of its query or its process, since it last completed a batch."""
+    """Failures of its query or its process, since it last completed a batch."""
     most_dropped: tuple[ClientDrops, ...] = ()
     record_format: int = 1
     """The newest that it knows (`contracts.record_format`)."""

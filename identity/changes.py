@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 MOST_ITEMS = 100
-"""Of one list in an entry's details."""
+"""The length of one list in an entry's details."""
 Recorder = Callable[[str, Mapping[str, object]], None]
 """Stores a summary and its details. It must not raise, because the change has happened."""
 

@@ -21,7 +21,7 @@ class Limits:
     publish_rate: str | None = None
     """`count:seconds,count:seconds` for each client id, instead of the gateway's rate per client."""
     subscriptions: int | None = None
-    """Of each client, instead of the gateway's quota."""
+    """The subscriptions of each client, instead of the gateway's quota."""
 
     def described(self) -> list[str]:
         """A phrase for each limit that is set."""

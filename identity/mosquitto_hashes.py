@@ -17,7 +17,7 @@ class MosquittoHash:
     """A parsed hash."""
 
     iterations: int
-    """Of PBKDF2; 0 for plain SHA-512."""
+    """The iterations of PBKDF2; 0 for plain SHA-512."""
     salt: bytes
     digest: bytes
 

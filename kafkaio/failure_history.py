@@ -33,7 +33,7 @@ class FailureHistory:
 
     def __init__(self) -> None:
         self.earlier_restarts = 0
-        """Of queries and processes before this process, since the last clean stop."""
+        """Restarts of queries and processes before this process, since the last clean stop."""
         self.in_a_row = 0
         """Failures since the job last got past its position."""
         self.last: str | None = None
@@ -78,7 +78,8 @@ class FailureHistory:
     def passed(self) -> None:
         """The job has got past the records that it may have failed on."""
         with self._lock:
-            self.in_a_row, self._has_passed = 0, True
+            self.in_a_row = 0
+            self._has_passed = True
 
     def describe_position(self, topic: str, offsets: Mapping[int, int]) -> str | None:
         """Where and why the job keeps failing, given the offsets that it starts from; None unless it does."""

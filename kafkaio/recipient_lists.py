@@ -31,7 +31,7 @@ class RecipientLists:
     """Kafka's partitioner sends each key that it makes to the partition of that key's clients."""
 
     partitions: int
-    """Of `tbmq.msg.persisted`."""
+    """The partitions of `tbmq.msg.persisted`."""
     sharing: Callable[[], Sharing | None]
     """While that is None, it makes no lists."""
 

@@ -25,7 +25,7 @@ def __getattr__(name: str) -> Any:
 
 
 def _version() -> str:
-    """Of the full distribution, or else of the one for Spark jobs."""
+    """The version of the full distribution, or else of the one for Spark jobs."""
     from importlib.metadata import (  # slow, and every process imports this module
         PackageNotFoundError,
         version,

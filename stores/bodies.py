@@ -29,7 +29,7 @@ class Entry(NamedTuple):
 
     @property
     def digests(self) -> list[str]:
-        """Of its bodies."""
+        """The digests of its bodies."""
         return [one for one in (self.headers_digest, self.value_digest) if one]
 
     def message(self, offset: int, bodies: Mapping[str, bytes]) -> StoredMessage:

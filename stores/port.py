@@ -67,7 +67,7 @@ class StoredMessage:
     headers_text: str
     """All headers of the record, as `stores.stored_headers` writes them."""
     digest: bytes = field(default=b"", compare=False)
-    """Of the payload, if other messages share it."""
+    """The digest of the payload, if other messages share it."""
 
     @property
     def headers(self) -> list[tuple[str, bytes | None]]:

@@ -189,7 +189,7 @@ def _options_of(value: bytes) -> SubscriptionRecord:
 
 
 def _starting(names: list[str], start: str) -> slice:
-    """Of sorted names."""
+    """The range of the sorted names that have this start."""
     return slice(bisect_left(names, start), bisect_left(names, start[:-1] + chr(ord(start[-1]) + 1)))
 
 

@@ -39,7 +39,7 @@ class TopicInfo:
     """0 if the topic is missing."""
     replicas: int
     size_bytes: int
-    """Of one replica."""
+    """The size of one replica."""
     records: int
     """End minus start offsets; an upper bound for compacted or transactional topics."""
     retention_ms: int | None
@@ -103,13 +103,24 @@ class TopicList:
         """Classify a topic by its name."""
         names = self._names
         roles = {
-            names.publishes: "publishes", names.subscriptions: "subscriptions", names.persisted: "persisted",
-            names.retained: "retained", names.shares: "shares", names.share_states: "share_states",
-            names.delayed: "delayed", names.sessions: "sessions", names.session_requests: "session_requests",
-            names.removed_applications: "removed_applications", names.historical: "historical",
-            names.states: "states", names.command_answers: "command_answers", names.inbox: "inbox",
-            names.edges: "edges", names.attachments: "attachments", names.positions: "positions",
-        }  # fmt: skip
+            names.publishes: "publishes",
+            names.subscriptions: "subscriptions",
+            names.persisted: "persisted",
+            names.retained: "retained",
+            names.shares: "shares",
+            names.share_states: "share_states",
+            names.delayed: "delayed",
+            names.sessions: "sessions",
+            names.session_requests: "session_requests",
+            names.removed_applications: "removed_applications",
+            names.historical: "historical",
+            names.states: "states",
+            names.command_answers: "command_answers",
+            names.inbox: "inbox",
+            names.edges: "edges",
+            names.attachments: "attachments",
+            names.positions: "positions",
+        }
         if name in roles:
             return roles[name]
         if name.startswith(names.application_share_prefix):
@@ -127,10 +138,14 @@ class TopicList:
         counts = [
             present.get(name) or default
             for name, default in (
-                (names.publishes, 4), (names.subscriptions, 2), (names.session_requests, 4), (names.persisted, 4),
-                (names.shares, 4), (names.retained, 4),
+                (names.publishes, 4),
+                (names.subscriptions, 2),
+                (names.session_requests, 4),
+                (names.persisted, 4),
+                (names.shares, 4),
+                (names.retained, 4),
             )
-        ]  # fmt: skip
+        ]
         found = names.shared(*counts)
         for node, role in nodes.items():
             found += names.of_edge(node) if role == EDGE else names.of_node(node)

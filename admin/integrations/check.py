@@ -15,7 +15,7 @@ from kafkaio import KafkaConnection
 
 @dataclass(frozen=True)
 class Outcome:
-    """Of one connection."""
+    """The result of one connection."""
 
     name: str
     is_working: bool

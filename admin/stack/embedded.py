@@ -134,7 +134,10 @@ class StackOptions:
     sharing: Sharing | None = field(default=None, kw_only=True)
     """Replaces the cluster's limits for lists of recipients, so that a test meets lists with few clients."""
     client_partitions: int | None = field(default=None, kw_only=True)
-    """Of a new cluster's session topics and `tbmq.msg.persisted`. Each costs CPU, so `devices` does not raise it."""
+    """The partitions of a new cluster's session topics and `tbmq.msg.persisted`. 
+
+    Each costs CPU, so `devices` does not raise it.
+    """
     disk_reserve: int = field(default=0, kw_only=True)
     """MiB to keep free on the data folder's disk (`telemetry.disk_reserve`)."""
     integrations: Path | None = None

@@ -45,7 +45,7 @@ class StackKafka:
     """What the cluster must have; None accepts what it has."""
     max_packet_size: int = MAX_PACKET_BYTES
     client_partitions: int | None = None
-    """Of the session topics and `tbmq.msg.persisted`, if they do not exist."""
+    """The partitions of the session topics and `tbmq.msg.persisted`, if they do not exist."""
 
     def attach(self, part: Part) -> Part:
         """The part with the topic prefix, the overrides and the path of the client properties; never their content."""

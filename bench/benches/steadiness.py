@@ -11,7 +11,7 @@ from bench.statistics import best_quarter
 _WARM_UP_SECONDS = 80.0
 """Includes the rollover that takes in the clients' own subscriptions."""
 _SLICES = 31
-"""Of 4 s: more than two of the router's default intervals of 60 s."""
+"""Slices of 4 s: more than two of the router's default intervals of 60 s."""
 _GOAL = 0.65
 _CHANGE_SHORTFALL = 0.9
 """A phase with a smaller share of the planned changes was too easy."""

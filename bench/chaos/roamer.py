@@ -46,7 +46,7 @@ class Roamer:
         self.plan = plan
         self.name = plan.name
         self.node = ""
-        """Of the current connection or attempt."""
+        """The node of the current connection or attempt."""
         self.visits: list[Connection] = []
         """The accepted connections."""
         self.client: Client | None = None

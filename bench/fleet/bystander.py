@@ -56,7 +56,7 @@ class _Period:
     """What has happened since the last report."""
 
     sent_at: dict[bytes, float] = field(default_factory=dict)
-    """Of the outstanding messages, by payload."""
+    """The send times of the outstanding messages, by payload."""
     latencies: list[float] = field(default_factory=list)
     ping_seconds: list[float] = field(default_factory=list)
     lost_connections: int = 0

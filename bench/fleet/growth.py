@@ -155,7 +155,8 @@ def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:
         growth.tools |= {name: admin.seconds(*request) for name, request in _LISTS.items()}
         growth.mib["admin"] = resident_bytes(admin.pid) / (1 << 20)
     status = run("status", "--once", check=False)
-    growth.is_healthy, growth.status = not status.returncode, status.stdout
+    growth.is_healthy = not status.returncode
+    growth.status = status.stdout
     run("backup", str(folder / "backup"), "--store", broker.stack.store or "", check=True)
 
 

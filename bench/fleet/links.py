@@ -124,7 +124,8 @@ class TlsHandshake:
     """
 
     def __init__(self, context: ssl.SSLContext) -> None:
-        self.received, self.unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.received = ssl.MemoryBIO()
+        self.unsent = ssl.MemoryBIO()
         self.tls = context.wrap_bio(self.received, self.unsent, server_hostname=HOST)
         with suppress(ssl.SSLWantReadError):
             self.tls.do_handshake()
@@ -188,7 +189,8 @@ class WebSocketLink(Link):
             if not answer.startswith(b"HTTP/1.1 101"):
                 self.connection_lost(None)
                 return
-            self._is_upgraded, self._unread = True, rest
+            self._is_upgraded = True
+            self._unread = rest
             self.send(self._connect)
         frames, self._unread = websocket.split(self._unread)
         for opcode, payload in frames:

@@ -62,7 +62,7 @@ class Schedule:
 
     @property
     def client_ids(self) -> list[str]:
-        """Of all clients that will connect."""
+        """The ids of all clients that will connect."""
         others = [backend.CLIENT_ID, backend.VISITOR_ID, statuses.CLIENT_ID, *bystander.CLIENT_IDS]
         return client_ids(FLEET, self.devices) + client_ids(_WARM_UP_FLEET, self.warm_up_devices) + others
 

@@ -43,7 +43,7 @@ class StormOutcome:
     attempts: Attempts
     bystander: Experience
     watcher_disconnects: int
-    """Of the subscriber to the statuses, which is a bystander too."""
+    """The lost connections of the subscriber to the statuses, which is a bystander too."""
     false_wills: Sequence[str]
     """The client ids of devices whose will was published while they were connected."""
     wrong_statuses: int = 0

@@ -65,7 +65,8 @@ class Publisher:
     """One publisher's counts and packets."""
 
     def __init__(self, client: Client, number: int, topic: str, load: DeliveriesLoad) -> None:
-        self.client, self._number = client, number
+        self.client = client
+        self._number = number
         self.sent = self.delivered = self.completed = 0
         self._head = packets.publish(topic, bytes(load.payload), qos=load.qos)[: -load.payload - 2]
         self._padding = bytes(load.payload - _STAMP.size)
@@ -87,7 +88,8 @@ class Traffic:
     """Drives the publishers, and records the deliveries."""
 
     def __init__(self, publishers: list[Publisher], load: DeliveriesLoad) -> None:
-        self.publishers, self._load = publishers, load
+        self.publishers = publishers
+        self._load = load
         self.latencies: list[float] = []
         self._progressed = set(publishers)
         for publisher in publishers:

@@ -35,7 +35,7 @@ class Stream:
     goes_offline: bool = False
     is_retained: bool = False
     members: int = 0
-    """Of the share group; 0 is a plain subscriber."""
+    """The size of the share group; 0 is a plain subscriber."""
     is_posted: bool = False
     """Whether a webhook takes the subscriber's place. Its endpoint reports to the ledger."""
 
@@ -93,7 +93,8 @@ class MixedTraffic:
 
     def __init__(self, host: str, ports: Sequence[int], streams: Sequence[Stream] = STREAMS) -> None:
         self._streams = streams
-        self._host, self._ports = host, ports
+        self._host = host
+        self._ports = ports
         self.ledgers = {stream.name: Ledger(stream) for stream in self._streams}
         self.failures = 0
         """Failed and lost connections so far."""

@@ -24,7 +24,7 @@ class SteadinessLoad:
     """The URL."""
     warm_up: float
     slices: int
-    """Of each phase."""
+    """The slices of each phase."""
     slice_seconds: float = 4.0
     changes: int = 20
     """Subscription changes a second in the second phase."""

@@ -84,9 +84,13 @@ async def measure(load: VisitsLoad) -> Measured:
             packet = connect_of(load, client)
             began_at = loop.time()
             _, raw = await loop.create_connection(
-                Client, load.host, load.port, local_addr=source, ssl=context,
+                Client,
+                load.host,
+                load.port,
+                local_addr=source,
+                ssl=context,
                 server_hostname=load.host if context else None,
-            )  # fmt: skip
+            )
             try:
                 await raw.log_in(packet, load.timeout)
                 waits.append(loop.time() - began_at)

@@ -26,7 +26,7 @@ class Sample:
     streams: dict[str, dict[str, int]] = field(default_factory=dict)
     """Each stream's `Ledger.counts`."""
     changes: int = 0
-    """Of subscriptions."""
+    """The changes of subscriptions."""
     visits: int = 0
     client_failures: int = 0
     restarted: list[str] = field(default_factory=list)

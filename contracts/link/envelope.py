@@ -40,14 +40,14 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defa
     sequence: int = 0
     """Numbers an incarnation's uplink records from 1. An answer repeats that of its query."""
     epoch: int = 0
-    """Of requests and events; those of an earlier epoch are dropped."""
+    """The epoch of requests and events; those of an earlier epoch are dropped."""
     connection_id: _Name = ""
     wants_result: bool = False
     """Whether the edge waits for `Committed`. If not, it may have acknowledged the record already."""
     exchange: Annotated[int, msgspec.Meta(ge=0, le=65_535)] = 0
     """The packet id of a persistent session's QoS 2 publish; otherwise 0."""
     spooled: SpoolPosition | None = None
-    """Of messages from the spool, which have no `sequence`."""
+    """The position of messages from the spool, which have no `sequence`."""
 
     def header(self) -> tuple[str, bytes]:
         """The Kafka header."""

@@ -100,7 +100,7 @@ class BacklogSummary(msgspec.Struct, frozen=True, array_like=True):
     """Precedes the first message of an attachment."""
 
     last_offset: int
-    """Of the last queued message, or -1."""
+    """The offset of the last queued message, or -1."""
     received: list[int]
     """The offsets that await PUBREL, ascending."""
     end: int

@@ -112,7 +112,7 @@ class EdgeRecord(msgspec.Struct):
     """Counts how often a coordinator has begun to serve the node."""
     next_offset: int = 0
     sequence: int = 0
-    """Of the incarnation's last record that took effect."""
+    """The sequence number of the incarnation's last record that took effect."""
     fenced: set[str] = set()
     """Connections that have lost their session, until the edge confirms their end."""
     streams: dict[str, int] = {}

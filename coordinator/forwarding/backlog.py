@@ -39,7 +39,7 @@ class Backlog:
         self._messages = {one.offset: one for one in decode_stored(key, stored.messages)}
         self._room = room
         self.offsets = BitMap64((*self._messages, *stored.unread))
-        """Of the messages that need a PUBLISH."""
+        """The offsets of the messages that need a PUBLISH."""
         self.shared = BitMap64(
             (*(at for at, one in self._messages.items() if is_shared(one)), *stored.unread_shared)
         )

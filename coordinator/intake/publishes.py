@@ -27,22 +27,23 @@ def read_publish(
     key: bytes | None, value: bytes | None, headers: RecordHeaders, node: str, envelope: Envelope
 ) -> InboundMessage:
     """The message, with its true node and without routes; raises `ContractError`. The inbox's `node` is empty."""
-    found, known = _decode_cached(tuple(headers), node) if _is_small(headers) else _decode(headers, node)
-    topic, kind = text("(key)", key), InboundMessage
-    _check_topic(topic, found.client_id, node)
+    record, forwarded = _decode_cached(tuple(headers), node) if _is_small(headers) else _decode(headers, node)
+    topic = text("(key)", key)
+    message_type = InboundMessage if envelope.spooled is None else SpooledMessage
+    _check_topic(topic, record.client_id, node)
     if envelope.spooled is not None:
-        kind, known = SpooledMessage, _dated(found, known, max(0, min(envelope.spooled.at_ms, epoch_ms())))
-    elif found.properties.message_expiry is not None and found.properties.published_at_ms is None:
-        known = _dated(found, known, epoch_ms())
+        forwarded = _dated(record, forwarded, max(0, min(envelope.spooled.at_ms, epoch_ms())))
+    elif record.properties.message_expiry is not None and record.properties.published_at_ms is None:
+        forwarded = _dated(record, forwarded, epoch_ms())
     else:
-        known = list(known)
-    return kind(
+        forwarded = list(forwarded)
+    return message_type(
         topic,
         value or b"",
-        found.qos,
-        found.retain,
-        known,
-        found.client_id,
+        record.qos,
+        record.retain,
+        forwarded,
+        record.client_id,
         envelope.connection_id,
         envelope.exchange,
     )
@@ -50,20 +51,20 @@ def read_publish(
 
 def checked_will(will: Will, node: str) -> Will:
     """The same for a will."""
-    found, _ = _decode(will.headers, node)
-    _check_topic(will.topic, found.client_id, node)
-    return replace(will, headers=tuple(encode_headers(found)))
+    record, _ = _decode(will.headers, node)
+    _check_topic(will.topic, record.client_id, node)
+    return replace(will, headers=tuple(encode_headers(record)))
 
 
 def _decode(headers: RecordHeaders, node: str) -> tuple[PublishRecord, Headers]:
     """A record without topic and payload, and the headers to forward."""
-    found = publish_record.decode(b"", None, headers)
-    if found.node != node or found.routes:
-        found = replace(found, node=node, routes=())
-    known = encode_headers(found)
+    record = publish_record.decode(b"", None, headers)
+    if record.node != node or record.routes:
+        record = replace(record, node=node, routes=())
+    forwarded = encode_headers(record)
     if node and (trace := first(headers, TRACE)) is not None:
-        known.append((TRACE, trace))
-    return found, known
+        forwarded.append((TRACE, trace))
+    return record, forwarded
 
 
 # Without properties, a client's messages all have the same headers.
@@ -77,11 +78,11 @@ def _is_small(headers: RecordHeaders) -> bool:
     return len(headers) <= _PLAIN_HEADERS and size <= _CACHED_BYTES
 
 
-def _dated(found: PublishRecord, known: Headers, at_ms: int) -> Headers:
+def _dated(record: PublishRecord, forwarded: Headers, at_ms: int) -> Headers:
     """A copy of the headers with this `published-at`, which follows `message-expiry`."""
-    place = _PLAIN_HEADERS + (found.properties.message_expiry is not None)
-    rest = place + (found.properties.published_at_ms is not None)
-    return [*known[:place], (PUBLISHED_AT, b"%d" % at_ms), *known[rest:]]
+    place = _PLAIN_HEADERS + (record.properties.message_expiry is not None)
+    rest = place + (record.properties.published_at_ms is not None)
+    return [*forwarded[:place], (PUBLISHED_AT, b"%d" % at_ms), *forwarded[rest:]]
 
 
 def _check_topic(topic: str, client_id: str, node: str) -> None:

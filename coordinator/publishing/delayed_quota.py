@@ -31,7 +31,9 @@ class DelayedQuota:
         self, limit: int, clock: Callable[[], float] = time.monotonic, *, max_bytes: int = 0
     ) -> None:
         """A limit of 0 allows any amount."""
-        self._limit, self._max_bytes, self._clock = limit, max_bytes, clock
+        self._limit = limit
+        self._max_bytes = max_bytes
+        self._clock = clock
         self.is_limited = bool(limit or max_bytes)
         self.allowance = StartupAllowance(limit, max_bytes)
         # By the hash of the key, which holds a topic of up to 64 KiB.
@@ -50,7 +52,7 @@ class DelayedQuota:
             return len(self._sizes)
 
     def usage(self) -> list[QuotaUsage]:
-        """Of the stored and the reserved messages."""
+        """The usage of the stored and the reserved messages."""
         return [
             QuotaUsage(DELAYED, self.waiting, self._limit),
             QuotaUsage(DELAYED_BYTES, self._bytes, self._max_bytes),

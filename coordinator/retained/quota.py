@@ -35,7 +35,7 @@ class _Reservation:
 
     writes: int = 0
     size: int = 0
-    """Of the largest."""
+    """The size of the largest."""
     until: float = 0.0
     added_messages: int = 0
     added_bytes: int = 0
@@ -53,8 +53,11 @@ class RetainedQuota:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """A limit of 0 allows any amount. Change the view only through `take` and `expire`."""
-        self._view, self._counters, self._clock = view, counters, clock
-        self._max_messages, self._max_bytes = max_messages, max_bytes
+        self._view = view
+        self._counters = counters
+        self._clock = clock
+        self._max_messages = max_messages
+        self._max_bytes = max_bytes
         self.allowance = StartupAllowance(max_messages, max_bytes)
         self._reserved: OrderedDict[str, _Reservation] = OrderedDict()
         self._added_messages = self._added_bytes = 0
@@ -62,7 +65,7 @@ class RetainedQuota:
         self._lock = threading.Lock()
 
     def usage(self) -> list[QuotaUsage]:
-        """Of the stored and the reserved messages."""
+        """The usage of the stored and the reserved messages."""
         with self._lock:
             messages, size = self._used()
         return [

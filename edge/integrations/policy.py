@@ -67,8 +67,10 @@ class RefusalPolicy:
         is_sluicemq: bool = False,
     ) -> None:
         """SluiceMQ always counts as working: if it is not, the dead letter fails too, and the message stays."""
-        self._stats, self._part = stats, part
-        self._max_disconnects, self._is_sluicemq = max_disconnects, is_sluicemq
+        self._stats = stats
+        self._part = part
+        self._max_disconnects = max_disconnects
+        self._is_sluicemq = is_sluicemq
         self.attempts = 0
         """The callers number their attempts with it."""
         self.is_working = True
@@ -173,7 +175,7 @@ class RefusalPolicy:
     # what to try
 
     def last_refusal(self, topic: str) -> Refusal | None:
-        """Of a topic whose next message will probably fail too."""
+        """The latest refusal of a topic whose next message will probably fail too."""
         known = self._suspects.get(topic) or self._diverted.get(topic) or self._earlier_suspects.get(topic)
         return known.refusal if known else None
 
@@ -231,7 +233,8 @@ class RefusalPolicy:
 
     def _works(self, attempt: int, now: float, *, may_grow: bool) -> None:
         if attempt > self._suspected_attempt:
-            self.is_working, self._trials = True, 0
+            self.is_working = True
+            self._trials = 0
             self._allowance.renew(now, may_grow=may_grow)
 
     def _use_allowance(self, now: float, passed_before: int) -> None:

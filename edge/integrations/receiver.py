@@ -24,7 +24,7 @@ from telemetry.integrations import IntegrationStats
 WINDOW = 1_000
 """The Receive Maximum, unless the messages are large."""
 MAX_HELD_BYTES = 16 << 20
-"""Of QoS 1. QoS 0 has half as much."""
+"""The bytes of QoS 1. QoS 0 has half as much."""
 _MESSAGE_BYTES, _PROPERTY_BYTES = 600, 200  # of Python objects
 _IDLE_SECONDS = 1.0
 _RESENT = f"{RESENT_SOURCE}:"
@@ -77,12 +77,15 @@ class Receiver:
         is_local: bool,
         window: int = WINDOW,
     ) -> None:
-        self._forward, self._stats, self._is_local = forward, stats, is_local
+        self._forward = forward
+        self._stats = stats
+        self._is_local = is_local
         self._connection: Connection
         self._held: deque[Message] = deque()
         self._count = self._held_bytes = self._qos_0_bytes = 0
         self._is_ending = False
-        self._is_narrow, self._small_in_a_row = window < WINDOW, 0
+        self._is_narrow = window < WINDOW
+        self._small_in_a_row = 0
         self.window = window
         """The Receive Maximum for its connection."""
         self._kept_topics: set[str] | None = None
@@ -104,7 +107,7 @@ class Receiver:
 
     @property
     def held_bytes(self) -> int:
-        """Of all messages that it has not released."""
+        """The bytes of all messages that it has not released."""
         return self._held_bytes + self._qos_0_bytes
 
     @property
@@ -242,9 +245,11 @@ def _restore(message: Message) -> None:
     """Turn a resent dead letter into the message that it was."""
     packet = message.packet
     origin, own = split_origin(packet.properties.user_properties)
-    packet.topic, packet.retain = origin.topic, origin.retain
+    packet.topic = origin.topic
+    packet.retain = origin.retain
     packet.properties = packet.properties.changed(user_properties=own)
-    message.id_and_time, message.letter = (origin.id, origin.time), origin
+    message.id_and_time = (origin.id, origin.time)
+    message.letter = origin
 
 
 def _size(properties: Properties) -> int:

@@ -93,17 +93,17 @@ _OF_FILTERS = (
 
 
 def scope_of_status(status: int) -> Scope:
-    """Of an HTTP status outside 2xx."""
+    """The scope of an HTTP status outside 2xx."""
     return _HTTP.get(status, Scope.UNCLEAR)
 
 
 def scope_of_puback(code: int) -> Scope:
-    """Of a failure code of PUBACK. PUBREC has the same ones."""
+    """The scope of a failure code of PUBACK. PUBREC has the same ones."""
     return _PUBACK[code]
 
 
 def scope_of_disconnect(code: int | None) -> Scope:
-    """Of the end of a connection on which a PUBLISH was unanswered; None if it had no reason code."""
+    """The scope of the end of a connection on which a PUBLISH was unanswered; None if it had no reason code."""
     return _DISCONNECT.get(code, Scope.TARGET)
 
 

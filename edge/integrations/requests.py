@@ -23,7 +23,7 @@ from sluicemq.formats.topics import matches
 from telemetry.version import installed_version
 
 MAX_HEAD_LENGTH = 16_384
-"""Of the URL and headers. Beyond their own limit some servers just close, which would be retried for ever."""
+"""The length of the URL and headers. Beyond their limit some servers just close, which is retried for ever."""
 _HEADER_SIGNS = string.punctuation.replace("%", "")
 _KEY_PREFIX = "whsec_"
 

@@ -103,7 +103,7 @@ class LookAhead:
         self.confirmed: deque[Answer] = deque()
         """With `unconfirmed`, the changes whose placeholders are in the backlog."""
         self.packets_left = packets
-        """Of those that waited at the search. Endless further publishes must not hold back the answers."""
+        """The rest of those that waited at the search. Endless further publishes must not hold back the answers."""
         self.unsent: deque[Answer | int] = deque()
         """Answers that wait for earlier publishes, and the packet ids of the publishes that follow them."""
 

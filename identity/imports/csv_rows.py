@@ -16,7 +16,7 @@ from identity.imports.disk_collections import DiskList
 from sluicemq.formats.text_files import MIB
 
 MAX_IMPORT_BYTES = 16 * MIB
-"""Of a file that is held in memory, such as an upload."""
+"""The size of a file that is held in memory, such as an upload."""
 MAX_ROW_LENGTH = 4 * MIB
 """Characters. The longest exported row has under 3 Mi: 200 rules of 1,000 characters, each escaped to 12."""
 

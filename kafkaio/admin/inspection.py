@@ -33,7 +33,7 @@ class LogDirectory:
     path: str
     free_bytes: int | None
     total_bytes: int | None
-    """Of its file system; None if the broker does not tell."""
+    """The size of its file system; None if the broker does not tell."""
     sizes: Mapping[Partition, int]
 
 

@@ -17,7 +17,7 @@ from sinks.persisted.columns import is_event
 from sinks.persisted.records import read_records
 
 MAX_BYTES = 16 << 20
-"""Of the rows that wait for the fold."""
+"""The bytes of the rows that wait for the fold."""
 _MAX_OFFSETS = 250_000  # acknowledgements in those rows; each takes up to 200 bytes here
 
 

@@ -53,7 +53,7 @@ class AwsIamLogin:
     mechanism: str = "AWS_MSK_IAM"
     """Or OAUTHBEARER. It applies to Java; the Python clients have only that one."""
     options: tuple[tuple[str, str], ...] = ()
-    """Of the login module, such as `awsRoleArn`. None is secret."""
+    """The options of the login module, such as `awsRoleArn`. None is secret."""
 
 
 Login = PasswordLogin | OAuthLogin | AwsIamLogin

@@ -17,7 +17,8 @@ class Periodic:
     """Runs an action at the start and then every `interval` seconds; never if that is 0."""
 
     def __init__(self, interval: float, action: Callable[[], None]) -> None:
-        self._interval, self._action = interval, action
+        self._interval = interval
+        self._action = action
         self._timer: asyncio.TimerHandle | None = None
 
     @property
@@ -44,7 +45,7 @@ class LoopMonitor(Periodic):
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__(_BEAT, self._beat)
         self.delay = 0.0
-        """Of the latest beat, in seconds."""
+        """The delay of the latest beat, in seconds."""
         self._clock = clock
         self._due_at = float("inf")
 

@@ -19,7 +19,7 @@ from stores.messages import FoundMessage, MessageRange, StoredTopic
 router = APIRouter(prefix="/stored-messages", tags=["stored messages"])
 
 PAGE_BYTES = 4 << 20
-"""Of payloads and headers. A response holds each payload up to three times."""
+"""The bytes of payloads and headers. A response holds each payload up to three times."""
 _MAX_OFFSET = (1 << 63) - 1  # SQL's BIGINT
 
 

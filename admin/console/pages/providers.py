@@ -39,7 +39,8 @@ async def providers(view: View) -> None:
 
 class _Order:
     def __init__(self, view: View, found: dict[str, Any], refresh: Any) -> None:
-        self._view, self._refresh = view, refresh
+        self._view = view
+        self._refresh = refresh
         self._enabled: list[str] | None = found["providers"]
         self._available: list[Row] = found["available"]
         self._nodes: list[dict[str, Any]] = found["nodes"]

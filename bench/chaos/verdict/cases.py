@@ -57,7 +57,7 @@ class Coverage(NamedTuple):
     most: int
     """The cases of the event that has the most."""
     bound: int
-    """Of that event."""
+    """The bound of that event."""
     event: str
 
 

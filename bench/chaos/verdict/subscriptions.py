@@ -28,7 +28,7 @@ class Reception:
         self.session = session
         self.messages = messages
         self.changes = changes
-        """Of the filters that match."""
+        """The changes of the filters that match."""
         self.arrivals = arrivals
         self.live = [arrival for arrival in arrivals if not arrival.retain]
         """The arrivals that are not retained copies."""

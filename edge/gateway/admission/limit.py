@@ -84,7 +84,8 @@ class ConnectLimit:
             self._tolerance = 1.0
             self._begin_round(INITIAL, now)
         if now - self._weighed_at > _QUIET:
-            self._packets, self._weight = {}, 1.0
+            self._packets = {}
+            self._weight = 1.0
         self._peak = max(self._peak, round(in_progress * self._weight))
         self._active_at = now
 
@@ -124,7 +125,8 @@ class ConnectLimit:
         return round(max(wanted, self.value / _LARGEST_STEP, LOWEST))
 
     def _begin_round(self, value: int, now: float) -> None:
-        self.value, self._round_began_at = value, now
+        self.value = value
+        self._round_began_at = now
         self._samples = []
         self._peak = self._left = 0
         self._loop_delay = 0.0

@@ -85,7 +85,7 @@ class SessionHandle:
     may_precede_will: bool = False
     """Whether the will of an earlier connection may be published after what this one has spooled."""
     subscriptions: tuple[Subscription, ...] = ()
-    """Of a grant whose last record has not arrived."""
+    """The subscriptions of a grant whose last record has not arrived."""
     sent: tuple[int, ...] | None = None
     """Offsets of unacknowledged deliveries, in the persisted log or an APPLICATION's topic. None while those of the
     previous connection still apply."""

@@ -166,7 +166,8 @@ class AcceptedSocket:
             if not data:
                 raise ConnectionResetError("the client disconnected during the PROXY header")
             header.receive(data)
-        self._header, self._origin = None, header.origin
+        self._header = None
+        self._origin = header.origin
         return self._port.is_within_rate(self._origin or self._address)
 
     def _stop_watching(self) -> None:

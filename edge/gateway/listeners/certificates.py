@@ -76,7 +76,7 @@ class Certificates:
 
     @property
     def expiries(self) -> dict[str, float]:
-        """Of `CertificateFiles.public`, in Unix time. What cannot be used counts as expired."""
+        """The expiries of `CertificateFiles.public`, in Unix time. What cannot be used counts as expired."""
         now = time.time()
         found = {
             name: min((one.expires_at(now) for one in validities), default=math.inf)
@@ -99,7 +99,8 @@ class Certificates:
             log.warning(
                 "The %s listener no longer has %s, and rejects that CA's clients", self._listener, what
             )
-        self.context, self._validities = context, validities
+        self.context = context
+        self._validities = validities
         log.info("the %s listener has a new certificate", self._listener)
         self._warn_of_problems()
         return True

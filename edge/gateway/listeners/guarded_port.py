@@ -67,7 +67,7 @@ class GuardedPort:
 
     @property
     def oldest_unread(self) -> AcceptedSocket | None:
-        """Of the sockets that are silent or wait for their turn."""
+        """The oldest of the sockets that are silent or wait for their turn."""
         return next(iter(self._unread), None)
 
     async def open(self, host: str, port: int, backlog: int) -> tuple[str, int]:

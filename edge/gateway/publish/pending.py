@@ -51,7 +51,7 @@ class PendingPublish(InboundMessage):
         """0 for QoS 0."""
         self.is_postponed = False
         self.reason: ReasonCode | None = None
-        """Of its acknowledgement; None until that may be sent."""
+        """The reason code of its acknowledgement; None until that may be sent."""
         self.size = len(packet.payload) + len(packet.topic) + _OVERHEAD_BYTES
         if packet.properties is not NO_PROPERTIES:
             self.headers += property_headers(message_properties(packet.properties))

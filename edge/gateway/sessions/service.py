@@ -43,7 +43,7 @@ class Sessions:
         watchdog.on_frozen(self.clients.fence_all)
 
     def unwritten_ends(self) -> int:
-        """Of the `AwaitedEnds`; a spooling edge has none."""
+        """The number of the `AwaitedEnds`; a spooling edge has none."""
         return self.clients.awaited_ends.unwritten if isinstance(self.clients, Clients) else 0
 
     async def stop(self, timeout: float = _STOP_TIMEOUT) -> None:  # noqa: ASYNC109 - it continues afterwards

@@ -26,7 +26,7 @@ _LOG_SECONDS = 10.0
 
 @dataclass(slots=True)
 class _Totals:
-    """Of one client's filters."""
+    """The totals of one client's filters."""
 
     id_bytes: int
     """The client id is part of each subscription's key."""
@@ -53,7 +53,9 @@ class SubscriptionQuota:
     def __init__(
         self, limits: LimitSection, local: LocalSubscriptions[Connection], counters: Counters
     ) -> None:
-        self._limits, self._local, self._counters = limits, local, counters
+        self._limits = limits
+        self._local = local
+        self._counters = counters
         self._totals: dict[Connection, _Totals] = {}
         self._nearly_full: set[Connection] = set()
         self._log_throttle = LogThrottle(_LOG_SECONDS)

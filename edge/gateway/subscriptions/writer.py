@@ -62,7 +62,9 @@ class SubscriptionWriter:
     """Appends records, and tracks which clients have any in flight."""
 
     def __init__(self, node: str, link: Link, events: SessionEvents) -> None:
-        self._node, self._link, self._events = node, link, events
+        self._node = node
+        self._link = link
+        self._events = events
         self._in_flight = PendingRecords()
         self.ends: list[int] = []
         """By partition of the subscription log, the offset after this node's last durable record."""
@@ -80,7 +82,7 @@ class SubscriptionWriter:
         self._append(connection, subscription.filter, self._value(connection, subscription, online), done)
 
     def checksum(self, connection: Connection, subscription: Subscription) -> int:
-        """Of the value that `put` would write."""
+        """The checksum of the value that `put` would write."""
         return checksum_of(self._value(connection, subscription, True))
 
     def delete(self, connection: Connection, filter: str, done: Done | None = None) -> None:

@@ -42,7 +42,7 @@ class _Entry:
     taker: RecordHandler
     next_offset: int
     version: int
-    """Of the change that added the topic; earlier batches are not for this taker."""
+    """The version of the change that added the topic; earlier batches are not for this taker."""
     is_paused: bool = False
     has_records: bool = False
 
@@ -54,7 +54,10 @@ class Reader:
         self, kafka: Kafka, name: str, settings: Mapping[str, Any], quiet_settings: Mapping[str, Any] | None
     ) -> None:
         """`quiet_settings` replace `settings` while the topics do not change; None to keep one consumer."""
-        self._kafka, self._name, self._settings, self._quiet_settings = kafka, name, settings, quiet_settings
+        self._kafka = kafka
+        self._name = name
+        self._settings = settings
+        self._quiet_settings = quiet_settings
         self._loop = asyncio.get_running_loop()
         self._entries: dict[str, _Entry] = {}
         self._consumer: LogReader | None = None
@@ -150,7 +153,8 @@ class Reader:
         for record in batch.records:
             entry = self._entries.get(record.topic() or "")
             if entry is not None and entry.version <= batch.version:
-                entry.next_offset, entry.has_records = offset_of(record) + 1, True
+                entry.next_offset = offset_of(record) + 1
+                entry.has_records = True
                 entry.taker.take(record)
                 takers[id(entry)] = entry.taker
         for (topic, _), end in batch.ends.items():
