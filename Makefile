@@ -55,7 +55,7 @@ test-long: $(INSTALLED) $(JARS) ## The tests that do not fit into CI, one at a t
 test-hosts: $(INSTALLED) $(JARS) ## Run the deployment files on several test hosts and in containers (needs root)
 	$(BIN)/python -m pytest --suite=hosts --capture=no --verbose $(PYTEST_ARGS)
 
-docs: $(INSTALLED) ## Regenerate the settings and CLI references
+docs: $(INSTALLED) ## Regenerate the references
 	$(BIN)/python -m tools.reference
 
 conformance: $(INSTALLED) ## Write docs/conformance.md: each MQTT requirement and its tests
@@ -77,8 +77,8 @@ bench: $(INSTALLED) $(JARS) ## Run the benchmarks and their baselines: table, JS
 chaos: $(INSTALLED) $(JARS) ## Inject random faults under traffic, and check every delivery
 	$(BIN)/python -m bench.chaos $(CHAOS_ARGS)
 
-up: $(INSTALLED)-embedded,admin ## Run a full stack on ./data (Ctrl-C stops it)
-	@$(BIN)/sluicemq up --data data
+up: $(INSTALLED)-embedded,admin ## Run a full stack on ./data until Ctrl-C; UP_ARGS adds flags
+	@$(BIN)/sluicemq up --data data --kafka-port 9092 $(UP_ARGS)
 
 cluster: $(INSTALLED)-cluster,admin ## Like up, with the router and sinks on a two-worker Spark cluster
 	@$(BIN)/sluicemq up --data data-cluster --spark-workers 2
