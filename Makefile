@@ -58,7 +58,7 @@ test-hosts: $(INSTALLED) $(JARS) ## Run the deployment files on several test hos
 docs: $(INSTALLED) ## Regenerate the references
 	$(BIN)/python -m tools.reference
 
-conformance: $(INSTALLED) ## Write docs/conformance.md: each MQTT requirement and its tests
+conformance: $(INSTALLED) ## Write docs/development/conformance.md: each MQTT requirement and its tests
 	$(BIN)/python -m pytest tests/conformance --write-conformance
 
 screenshots: $(INSTALLED) $(JARS) ## Retake the screenshots in docs/console, on a real stack

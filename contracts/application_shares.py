@@ -1,4 +1,4 @@
-"""Names, ids and state for the shared subscriptions of persistent APPLICATIONs (docs/adr/0014).
+"""Names, ids and state for the shared subscriptions of persistent APPLICATIONs (ADR 14).
 
 Each filter has a *shared-subscription topic* ("entity" in identifiers): a partitioned Kafka topic that is created in
 advance. Its name ends with the *target*, which encodes the filter. Each share group is a consumer group on that topic,

@@ -36,7 +36,7 @@ class Repeats:
 
     Records from one source partition arrive in source order. A record below the highest source offset is therefore a
     duplicate. One at that offset is a duplicate if its client was already seen there: the router writes a record per
-    matching filter, and only the first counts (docs/adr/0018). A share group's delivery is a separate message, tracked
+    matching filter, and only the first counts (ADR 18). A share group's delivery is a separate message, tracked
     by (client, group). Copies of retained messages do not come from the router and are never duplicates.
 
     Pass in every message of the partition, including those for other clients.

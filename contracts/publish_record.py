@@ -24,7 +24,7 @@ QOS_HEADERS = tuple((h.QOS, str(qos).encode()) for qos in range(3))
 RETAIN_HEADERS = ((h.RETAIN, b"0"), (h.RETAIN, b"1"))
 
 ROUTES_VERSION = "routes-version"
-"""On QoS 1 and 2 messages, while any persistent session subscribes at QoS 0 (docs/adr/0018)."""
+"""On QoS 1 and 2 messages, while any persistent session subscribes at QoS 0 (ADR 18)."""
 _PLAIN_HEADERS = frozenset(
     (h.CLIENT_ID, h.NODE, h.PROTOCOL, ROUTES_VERSION, h.QOS, h.RETAIN, h.MEMBER, *ROUTED_HEADERS)
 )

@@ -1,7 +1,7 @@
 """Publishes as an administrator: a message that is due at once, for the schedulers to publish.
 
-Only coordinators know the pending routes (docs/adr/0002). A scheduler adds them to a delayed message and writes any
-retained record in the same transaction (docs/adr/0021), so the message is delivered like a client's.
+Only coordinators know the pending routes (ADR 2). A scheduler adds them to a delayed message and writes any
+retained record in the same transaction (ADR 21), so the message is delivered like a client's.
 """
 
 from __future__ import annotations

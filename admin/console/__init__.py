@@ -1,4 +1,4 @@
-"""The web console, built with NiceGUI (docs/adr/0041-web-console.md).
+"""The web console, built with NiceGUI (ADR 41).
 
 Pages call the HTTP API in process with the user's session, so authorization and validation exist only there.
 """

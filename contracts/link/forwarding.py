@@ -1,4 +1,4 @@
-"""How a node gets its clients' records of `tbmq.msg.persisted` (docs/adr/0008).
+"""How a node gets its clients' records of `tbmq.msg.persisted` (ADR 8).
 
 A *stream* joins one edge to the forwarder of one partition, with sequence numbers in both directions. Nothing is
 retransmitted: after any gap the edge opens a new stream and attaches its clients again.

@@ -1,4 +1,4 @@
-"""How an edge reads retained messages: one read per SUBSCRIBE, in pages (docs/adr/0015-retained-messages.md)."""
+"""How an edge reads retained messages: one read per SUBSCRIBE, in pages (ADR 15)."""
 
 from __future__ import annotations
 

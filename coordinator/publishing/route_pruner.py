@@ -1,4 +1,4 @@
-"""Writes the fences behind which a coordinator omits routes from its publishes (docs/adr/0002)."""
+"""Writes the fences behind which a coordinator omits routes from its publishes (ADR 2)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The start of the subscription log, whose routes a starting coordinator leaves to the router's table (I22).
 
-A fence makes that safe (docs/adr/0002), so the baseline is only an estimate: one above the router's table costs a
+A fence makes that safe (ADR 2), so the baseline is only an estimate: one above the router's table costs a
 restart of its query, and one below it costs memory until the routes are pruned.
 """
 

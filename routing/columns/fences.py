@@ -1,4 +1,4 @@
-"""Stops a task at a fence that requires a newer route table than it has (docs/adr/0002)."""
+"""Stops a task at a fence that requires a newer route table than it has (ADR 2)."""
 
 from __future__ import annotations
 

@@ -7,4 +7,6 @@ import pytest
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """For `make conformance`."""
-    parser.addoption("--write-conformance", action="store_true", help="write docs/conformance.md again")
+    parser.addoption(
+        "--write-conformance", action="store_true", help="write docs/development/conformance.md again"
+    )

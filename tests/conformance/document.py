@@ -1,4 +1,4 @@
-"""Writes docs/conformance.md: each statement, and the tests that cover it or why there are none."""
+"""Writes docs/development/conformance.md: each statement, and the tests that cover it or why there are none."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from tests.conformance.collection import ROOT, Shown
 from tests.conformance.statements import EDITIONS, Statement
 
-PATH = ROOT / "docs" / "conformance.md"
+PATH = ROOT / "docs/development/conformance.md"
 MOST_TESTS = 3
 """More than these are only counted."""
 

@@ -1,4 +1,4 @@
-"""Every normative statement has a test or a reason, and docs/conformance.md says which."""
+"""Every normative statement has a test or a reason, and docs/development/conformance.md says which."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The exceptions that the verdict accepts. docs/chaos.md has the bounds of each."""
+"""The exceptions that the verdict accepts. docs/development/chaos.md has the bounds of each."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ from tests.bench.chaos.steady_traffic import EVERYTHING, GROUP, Traffic
 
 
 def test_the_page_has_the_bounds_of_every_excuse(pytestconfig):
-    page = (pytestconfig.rootpath / "docs" / "chaos.md").read_text()
+    page = (pytestconfig.rootpath / "docs/development/chaos.md").read_text()
     table = page.partition("| Excuse |")[2].partition("\n\n")[0]
     assert re.findall(r"^\| (.+?) \|", table, re.MULTILINE) == list(Excuse)
 

@@ -1,6 +1,6 @@
 """The verdict passes a recorded run, and fails it once one delivery away from the faults is changed.
 
-docs/chaos.md says how to record the run again. Nothing here uses the verdict's own idea of what is excused.
+docs/development/chaos.md says how to record the run again. Nothing here uses the verdict's own idea of what is excused.
 """
 
 from collections import Counter
