@@ -67,6 +67,13 @@ def set_address(name, address):
     _ip(name, f"address add {address}/24 dev eth0", *neighbours)
 
 
+def add_client_addresses(count):
+    """Give the clients further source addresses, and return them."""
+    addresses = [f"10.78.0.{100 + number}" for number in range(count)]
+    _ip(CLIENTS, *(f"address replace {one}/24 dev eth0" for one in addresses))
+    return addresses
+
+
 def disconnect(name):
     """Let all packets from and to a host vanish. Its own link stays up."""
     _ip(CLIENTS, f"link set {name} nomaster")

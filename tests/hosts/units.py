@@ -32,9 +32,14 @@ class Unit(NamedTuple):
         return f"{self.name}@{self.host.name}"
 
     @property
+    def port(self):
+        """Its metrics port."""
+        return PORTS.get(self.name) or int(self.name.replace("edge@", "95"))
+
+    @property
     def instance(self):
         """Its label in Prometheus."""
-        return f"{self.host.name}:{PORTS[self.name]}"
+        return f"{self.host.name}:{self.port}"
 
     def systemctl(self, command):
         return self.host.sh(f"systemctl {command} sluicemq-{self.name}")
@@ -64,7 +69,7 @@ class Unit(NamedTuple):
         wait_for(f"{self} to be ready", lambda: self._get("/health/ready"), _SECONDS_TO_START, interval=1)
 
     def _get(self, path):
-        return get(f"http://{self.host.address}:{PORTS[self.name]}{path}").text
+        return get(f"http://{self.host.address}:{self.port}{path}").text
 
 
 GATEWAY_UNITS = Unit(H1, "gateway"), Unit(H2, "gateway")
@@ -89,7 +94,7 @@ def start_only(*units):
     for host in ALL_HOSTS:
         if host.is_running:
             enabled = host.sh("systemctl list-dependencies --plain multi-user.target")
-            for name in re.findall(r"sluicemq-([\w-]+)", enabled):
+            for name in re.findall(r"sluicemq-([\w@-]+)", enabled):
                 if Unit(host, name) not in units:
                     Unit(host, name).systemctl("disable --now")
     for unit in units:
