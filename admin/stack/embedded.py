@@ -134,7 +134,7 @@ class StackOptions:
     sharing: Sharing | None = field(default=None, kw_only=True)
     """Replaces the cluster's limits for lists of recipients, so that a test meets lists with few clients."""
     client_partitions: int | None = field(default=None, kw_only=True)
-    """The partitions of a new cluster's session topics and `tbmq.msg.persisted`. 
+    """The partitions of a new cluster's session topics and `tbmq.msg.persisted`.
 
     Each costs CPU, so `devices` does not raise it.
     """

@@ -6,12 +6,17 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from tools.reference import commands, settings
+from tools.reference import commands, settings, spark, topics
 
 _DOCS = Path(__file__).parents[2] / "docs"
 _BLOCK = re.compile(r"<!-- make docs: (\w+) -->.*?<!-- end -->", re.DOTALL)
 
-PAGES = {_DOCS / "cli.md": commands.blocks, _DOCS / "configuration.md": settings.blocks}
+PAGES = {
+    _DOCS / "cli.md": commands.blocks,
+    _DOCS / "configuration.md": settings.blocks,
+    _DOCS / "kafka.md": topics.blocks,
+    _DOCS / "spark-reference.md": spark.blocks,
+}
 
 
 def updated(page: Path) -> str:

@@ -67,12 +67,12 @@ class SpoolingEdge:
         self._lease = Lease(self._link, config.lease, clock, self._round_trip)
         self._context = EdgeContext(
             config,
-            "",
-            self.counters,
-            self._link,
-            messages,
-            control,
-            True,
+            incarnation="",
+            counters=self.counters,
+            link=self._link,
+            messages=messages,
+            control=control,
+            has_store=True,
             spool=self.spool,
             clock=self._lease.clock,
         )
