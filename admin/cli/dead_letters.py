@@ -37,7 +37,7 @@ Since = Annotated[
 Scan = Annotated[
     bool,
     typer.Option(
-        "--scan", help="Search all messages, which is slow. This also finds those of a worker before 0.4.0."
+        "--scan", help="Search all messages, which is slow. This also finds old ones (docs/upgrading.md)."
     ),
 ]
 
