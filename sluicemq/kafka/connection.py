@@ -75,7 +75,7 @@ class KafkaConnection:
 
 def _check_port(server: str) -> None:
     _, colon, port = server.rpartition("]")[2].rpartition(":")
-    if colon and not (port.isascii() and port.isdigit() and 0 < int(port) < 1 << 16):
+    if colon and not (port.isascii() and port.isdigit() and int(port) < 1 << 16):
         raise KafkaConfigError(
             f"The Kafka address {server!r} has no valid port: give a number, such as 9092."
         )

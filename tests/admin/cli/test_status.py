@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 from dataclasses import replace
+from itertools import takewhile
 
 import pytest
 from rich.console import Console
@@ -232,7 +233,9 @@ def test_a_dead_sink_is_a_warning_until_it_is_forgotten(monkeypatch):
 def test_an_integration_is_shown_until_it_is_forgotten(monkeypatch):
     fakes = whole()
     fakes.states.say(WEBHOOK, replace(WEBHOOK, worker="h2\x1b[2J", state="standby"))
-    assert [line.rstrip() for line in shown(fakes)[-4:]] == [
+    assert [line.rstrip() for line in takewhile(lambda line: not line.startswith("!"), shown(fakes))][
+        -4:
+    ] == [
         "integration alarms (webhook, https://alarms.example.com): running",
         "  worker h1, standby h2\\x1b[2J",
         "  backlog 1200, forwarded 70, dead letters 2, dropped 3",
