@@ -8,7 +8,7 @@ from setuptools.command.build_py import build_py
 
 SHIPPED = {
     "bench": {"__init__", "devices", "processes", "statistics"},
-    "bench.load": {"__init__", "client", "ingest", "latency", "process", "recording"},
+    "bench.load": {"__init__", "client", "ingest", "latency", "packets", "process", "recording"},
 }
 
 

@@ -27,7 +27,7 @@ BALANCER_CHECK = re.search(r"httpchk GET (\S+)", (ROOT / "deploy/haproxy.cfg").r
 def watch(metrics_url, is_over):
     """Whether each of a balancer's checks passed, and the waiting connects at each."""
     passed, waiting = [], []
-    with httpx.RetryingClient(base_url=metrics_url.removesuffix("/metrics"), trust_env=False) as http:
+    with httpx.Client(base_url=metrics_url.removesuffix("/metrics"), trust_env=False) as http:
         while not is_over.wait(1):
             try:
                 passed.append(http.get(BALANCER_CHECK, timeout=3).is_success)

@@ -34,5 +34,5 @@ def test_the_worst_problem_and_the_figures_need_no_scrolling(visit):
 def test_pages_say_that_anybody_can_connect(visit):
     visitor = visit(UserRole.ADMINISTRATOR)
     for place in ("/", "/credentials", "/providers"):
-        visitor.page.goto(visitor.url + place)
+        visitor.go(place)
         expect(visitor.page.get_by_text("Authentication is off on gw1")).to_be_in_viewport()
