@@ -47,7 +47,9 @@ class Command(TyperCommand):
         _write(formatter, sections)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """If `--database` is missing, also name that of a stack in this folder."""
+        """Accept `-h`. If `--database` is missing, also name that of a stack in this folder."""
+        if ctx.ignore_unknown_options:  # as a short flag, it would also match within -Dhadoop.home=…
+            args = ["--help" if word == "-h" else word for word in args]
         try:
             return super().parse_args(ctx, args)
         except typer.BadParameter as error:

@@ -27,7 +27,7 @@ def submit(
     ] = False,
     show_help: Annotated[
         bool,
-        typer.Option("-h", "--help", help="Show this message, or after a job's name that job's options."),
+        typer.Option("--help", help="Show this message, or after a job's name that job's options."),
     ] = False,
     devices: Devices = None,
 ) -> None:

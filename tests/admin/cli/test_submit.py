@@ -160,6 +160,10 @@ def test_help_for_the_command_and_for_a_job(sluicemq):
     assert "--batch-seconds" in subprocess.check_output(command, text=True)
 
 
+def test_a_value_for_spark_is_no_short_flag(sluicemq):
+    assert "-Dhadoop.x=1" in sluicemq.works("submit router --print --driver-java-options -Dhadoop.x=1").out
+
+
 def test_spark_submit_replaces_the_process(tmp_path):
     for name in (f"jars/spark-core_2.13-{version('pyspark')}.jar", "bin/spark-submit"):
         (tmp_path / name).parent.mkdir()
