@@ -14,7 +14,7 @@ _MOST_NAMED = 5
 
 
 def notices(view: StateView) -> Iterator[str]:
-    """Those about the running nodes that have clients."""
+    """The notices about the running nodes that accept clients."""
     nodes = [state for state, seen in view.gateways() if seen.liveness == ALIVE and state.listeners]
     yield from access_notices({state.node: state.authentication.providers for state in nodes})
     if asked := sum(state.counters.get("sessions_not_kept", 0) for state in nodes):

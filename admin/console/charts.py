@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 COLOURS = ("#0d8c99", "#c9730a", "#8461d6", "#cc4b6c", "#5f8a1f", "#4a7fd0", "#8a8f94", "#8f5b3c")
-"""Chosen to be distinguishable with colour blindness. No chart with fixed series has more of them."""
+"""One for each line of the drops chart. The first six are distinguishable with colour blindness."""
 LEGEND_ROW_SIZE = 4
 """Names that fit into one line of the legend."""
 _GRID = "rgba(128, 150, 155, 0.25)"

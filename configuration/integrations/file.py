@@ -94,7 +94,7 @@ def _describe(error: ValidationError) -> Iterator[str]:
 
 
 def _nearest_key(place: tuple[int | str, ...]) -> str | None:
-    """Among the keys of the table that has an unknown one."""
+    """The valid key of the same table that is most like an unknown one, if any is."""
     table: Any = Integrations
     for part in place[:-1]:
         if hasattr(table, "model_fields"):

@@ -28,9 +28,11 @@ def forwarded_origin(proxies: Networks, peer: tuple[str, int], headers: Sequence
     for entry in reversed(",".join(headers).split(",")):
         if not is_in(proxies, peer):
             break
-        found = _WITH_PORT.fullmatch(host := entry.strip())
+        host = entry.strip()
+        if found := _WITH_PORT.fullmatch(host):
+            host = found[1] or found[2] or ""
         try:
-            peer = str(_unmapped(found[1] or found[2] or "" if found else host)), 0
+            peer = str(_unmapped(host)), 0
         except ValueError:
             break
     return peer

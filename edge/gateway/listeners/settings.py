@@ -70,7 +70,7 @@ class ListenerSettings(ListenerSection, TlsSection):
         return tuple(ip_network(name, strict=False) for name in names if name not in _LISTENERS)
 
     def http_proxies(self, listener: str) -> Networks:
-        """Those whose `X-Forwarded-For` a listener reads."""
+        """The proxies whose `X-Forwarded-For` a listener reads."""
         names = self.trusted_proxies if listener in ("ws", "wss") else ()
         return tuple(ip_network(name, strict=False) for name in names)
 
