@@ -60,10 +60,11 @@ def test_every_page_loads_without_errors(
     visitor = Visitor(browser, administration.url)
     visitor.log_in(USER, PASSWORD)
     paths = [place.path for _, places in MENU for place in places]
-    paths += [f"/client?id={quote(lamps[0])}", "/node?name=gw1"]
+    search = f"/clients?search={quote(lamps[0])}"  # other tests' sessions can fill the first page
+    paths += [search, f"/client?id={quote(lamps[0])}", "/node?name=gw1"]
     for path in paths:
         visitor.go(path)
-        if path == "/clients":
+        if path == search:
             expect(visitor.row(lamps[0])).to_be_visible()
         for problem in visitor.page.locator(".notice-bad").all_inner_texts():
             assert "SLUICEMQ_STATISTICS_STORE" in problem or "SLUICEMQ_MESSAGE_STORE" in problem, (
