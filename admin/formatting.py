@@ -71,6 +71,12 @@ def listed(names: list[str]) -> str:
     return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
 
 
+def first_few(items: list[str], separator: str = ", ", most: int = 5) -> str:
+    """A list of any length in a sentence: "a, b, c, d, e and 7 more"."""
+    more = f" and {len(items) - most:,} more" if len(items) > most else ""
+    return separator.join(items[:most]) + more
+
+
 def node_kind(role: str) -> str:
     """What a node of this role is called: gateway, edge or coordinator."""
     return "gateway" if role == "combined" else role

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
 from admin.cluster.states import ALIVE, StateView
+from admin.formatting import first_few
 from configuration.cluster_settings import (
     COMPARED,
     COMPARED_ON_COORDINATORS,
@@ -20,7 +21,6 @@ Difference = tuple[str, str, str]
 
 EMPTIED_SECONDS = 3_600
 """How long an emptied store is reported."""
-_NAMED = 5  # nodes per value, and values per setting
 
 
 def differences(view: StateView) -> Iterator[Difference]:
@@ -52,7 +52,7 @@ def running_values(view: StateView, name: str) -> dict[str, list[str]]:
 def listed(values: Mapping[str, list[str]]) -> str:
     """Such as `'a' on gw1, gw2; unset on gw3`."""
     ordered = sorted(values.items(), key=lambda pair: len(pair[1]))  # the odd ones first
-    return _some([f"{quoted(value)} on {_some(nodes, ', ')}" for value, nodes in ordered], "; ")
+    return first_few([f"{quoted(value)} on {first_few(nodes)}" for value, nodes in ordered], "; ")
 
 
 def _from_record(view: StateView, name: str) -> Iterator[Difference]:
@@ -97,8 +97,3 @@ def _node_values(view: StateView, name: str) -> Iterator[tuple[str, str | None]]
             continue  # its providers state each client's type
         elif state.settings is not None:
             yield state.node, state.settings.get(name, default_text(name))
-
-
-def _some(items: list[str], separator: str) -> str:
-    more = f" and {len(items) - _NAMED} more" if len(items) > _NAMED else ""
-    return separator.join(items[:_NAMED]) + more

@@ -8,9 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from admin.cluster.states import ALIVE, StateView
-from admin.formatting import counted, listed
-
-_MOST_NAMED = 5
+from admin.formatting import counted, first_few
 
 
 def notices(view: StateView) -> Iterator[str]:
@@ -28,13 +26,8 @@ def access_notices(providers: Mapping[str, Sequence[str]]) -> Iterator[str]:
     """Where anybody can connect, given each node's authentication providers."""
     if unchecked := [node for node, names in providers.items() if not names]:
         yield (
-            f"Authentication is off on {_some_of(unchecked)}: anybody who gets through to a listener can connect."
+            f"Authentication is off on {first_few(unchecked)}: anybody who gets through to a listener can connect."
             " Passwords and access rules have no effect until you enable a provider."
         )
     if anonymous := [node for node, names in providers.items() if "anonymous" in names]:
-        yield f"Anybody can connect to {_some_of(anonymous)} without credentials, through the provider anonymous."
-
-
-def _some_of(nodes: list[str]) -> str:
-    rest = nodes[_MOST_NAMED:]
-    return listed([*nodes[:_MOST_NAMED], f"{len(rest):,} more"] if rest else nodes)
+        yield f"Anybody can connect to {first_few(anonymous)} without credentials, through the provider anonymous."

@@ -15,7 +15,7 @@ from admin.cluster.formats import format_problem
 from admin.cluster.integrations import current_worker, running_workers
 from admin.cluster.quotas import describe, nearly_full
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
-from admin.formatting import counted, duration, node_kind
+from admin.formatting import counted, duration, first_few, node_kind
 from contracts.state_record import (
     BUSY_WAIT_SECONDS,
     COMBINED,
@@ -35,7 +35,6 @@ _UNANSWERED = 10
 _ROUTER = "The router"
 _BEHIND_RECORDS, _BEHIND_MS = 50_000, 1_000
 """A backlog and a median latency that a burst or a rollover does not reach together."""
-_NAMED = 5  # nodes in one warning
 _RETRY_SECONDS = 20.0
 """As for a node's checks: a failure that a few retries overcome is no problem."""
 _TAKEOVER_SECONDS = 60.0
@@ -118,9 +117,7 @@ def _of_kafka(view: StateView) -> Iterator[Problem]:
     if not slow:
         return
     seconds = max(state.kafka_round_trip_ms or 0 for state in slow) / 1_000
-    nodes = ", ".join(state.node for state in slow[:_NAMED])
-    if len(slow) > _NAMED:
-        nodes += f" and {len(slow) - _NAMED} more"
+    nodes = first_few([state.node for state in slow])
     suspect = (
         "the link to Kafka"
         if all(state.role == EDGE for state in slow)

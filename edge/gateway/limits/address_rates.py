@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from configuration.rates import Window
 from edge.gateway.limits.keyed_rates import KeyedRates
+from identity.addresses import parse_address
 
 _NETWORK = 64  # bits of an IPv6 address that identify a subscriber; a host can choose the rest
 
@@ -28,12 +29,7 @@ class AddressRates:
 
 def origin_of(host: str) -> str:
     """The key that a host is limited by: its address, or its network for IPv6."""
-    try:
-        address = ipaddress.ip_address(host.partition("%")[0])
-    except ValueError:
-        return host
-    if isinstance(address, ipaddress.IPv4Address):
-        return host
-    if address.ipv4_mapped is not None:
-        return str(address.ipv4_mapped)
-    return str(ipaddress.ip_network((int(address), _NETWORK), strict=False))
+    address = parse_address(host)
+    if isinstance(address, ipaddress.IPv6Address):
+        return str(ipaddress.ip_network((int(address), _NETWORK), strict=False))
+    return str(address or host)

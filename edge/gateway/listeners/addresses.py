@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
-Networks = tuple[IPv4Network | IPv6Network, ...]
+from identity.addresses import Network, parse_address
+
+Networks = tuple[Network, ...]
 
 _WITH_PORT = re.compile(r"\[(.*)\](?::[0-9]+)?|([^:]*):[0-9]+")
 
@@ -15,8 +16,8 @@ def is_in(networks: Networks, address: object) -> bool:
     """Whether a socket's address is in one of the networks."""
     if not networks or not isinstance(address, tuple):
         return False
-    host = _unmapped(address[0])
-    return any(host in network for network in networks)
+    host = parse_address(address[0])
+    return host is not None and any(host in network for network in networks)
 
 
 def forwarded_origin(proxies: Networks, peer: tuple[str, int], headers: Sequence[str]) -> tuple[str, int]:
@@ -31,13 +32,7 @@ def forwarded_origin(proxies: Networks, peer: tuple[str, int], headers: Sequence
         host = entry.strip()
         if found := _WITH_PORT.fullmatch(host):
             host = found[1] or found[2] or ""
-        try:
-            peer = str(_unmapped(host)), 0
-        except ValueError:
+        if (address := parse_address(host.partition("%")[0])) is None:
             break
+        peer = str(address), 0
     return peer
-
-
-def _unmapped(host: str) -> IPv4Address | IPv6Address:
-    address = ip_address(host.partition("%")[0])
-    return getattr(address, "ipv4_mapped", None) or address
