@@ -1,7 +1,9 @@
 """The sinks survive backlogs that are larger than their heap, as `sluicemq up` starts them (I24)."""
 
 import os
+import sqlite3
 import subprocess
+from contextlib import closing
 
 import pyarrow.dataset
 import pytest
@@ -53,6 +55,12 @@ def catch_up(broker, folder, sinks, packet_bytes=LARGEST_PACKET_BYTES):
     return output
 
 
+def selected(database, query):
+    """The file's size would leave out what is still in the write-ahead log."""
+    with closing(sqlite3.connect(database)) as connection:
+        return connection.execute(query).fetchone()[0]
+
+
 @pytest.mark.parametrize(
     "sizes",
     [[1_000 * KIB] * 700 + [64 * KIB] * 15_000 + [LARGEST_PACKET_BYTES] * 32, [LARGEST_PACKET_BYTES] * 8],
@@ -66,7 +74,8 @@ def test_the_session_sink(broker, tmp_path, sizes):
     write(broker, broker.topics.persisted, sizes, record)
     output = catch_up(broker, tmp_path, Sinks(store=f"sqlite:///{tmp_path}/store.db"), KIB * KIB)
     assert f"after reading {len(sizes):,} records" in output
-    assert (tmp_path / "store.db").stat().st_size > sum(sizes)
+    size = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
+    assert selected(tmp_path / "store.db", size) > sum(sizes)
     (tmp_path / "store.db").unlink()
 
 
@@ -76,7 +85,8 @@ def test_the_message_sink(broker, tmp_path):
 
     write(broker, broker.topics.publishes, [LARGEST_PACKET_BYTES] * 32, record)
     catch_up(broker, tmp_path, Sinks(message_store=f"sqlite:///{tmp_path}/messages.db"))
-    assert (tmp_path / "messages.db").stat().st_size > 32 * LARGEST_PACKET_BYTES
+    stored = selected(tmp_path / "messages.db", "SELECT sum(length(payload)) FROM message")
+    assert stored == 32 * LARGEST_PACKET_BYTES
 
 
 def test_the_archive(broker, tmp_path):
