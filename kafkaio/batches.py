@@ -13,7 +13,8 @@ from kafkaio.clients import PREFETCHED_RECORDS, READER_SETTINGS, new_consumer
 from kafkaio.query_client import Partition
 from sluicemq.kafka.connection import Kafka
 
-_RESUMED_FETCH = 0.015  # seconds; `fetch.queue.backoff.ms` and a round trip
+_RESUMED_FETCH = 0.015  # seconds; `fetch.queue.backoff.ms` and a quick round trip
+_SLOWEST_FETCH = 0.5  # further seconds at most, so that timers and rebalances are still served
 
 offset_of = cast(Callable[[Message], int], Message.offset)
 """The offset of a consumed record."""
@@ -41,8 +42,10 @@ class Batch:
         return positions
 
 
-def poll_batch(consumer: Consumer, size: int, seconds: float) -> Batch | None:
+def poll_batch(consumer: Consumer, size: int, seconds: float, round_trip: float = 0.0) -> Batch | None:
     """Wait for one record or event, and return up to `size`, from about two fetches at most; None on timeout.
+
+    A caller whose turns take many round trips to Kafka gives the seconds of one, which are then worth waiting.
 
     Raises:
         KafkaException: The consumer had a fatal error.
@@ -52,7 +55,8 @@ def poll_batch(consumer: Consumer, size: int, seconds: float) -> Batch | None:
         messages = _next_fetch(consumer, size, seconds)
     elif seconds and PREFETCHED_RECORDS <= len(messages) < size:
         # It has stopped fetching while the caller was busy. What came since then would wait for another whole turn.
-        messages += _next_fetch(consumer, size - len(messages), min(seconds, _RESUMED_FETCH))
+        wait = min(seconds, _RESUMED_FETCH) + min(2 * round_trip, _SLOWEST_FETCH)
+        messages += _next_fetch(consumer, size - len(messages), wait)
     if not messages:
         return None
     if not any(map(Message.error, messages)):

@@ -13,6 +13,7 @@ from kafkaio import Kafka, Message, TopicPartition
 from kafkaio.batches import poll_batch
 from kafkaio.clients import READER_SETTINGS, new_consumer
 from kafkaio.connection_watch import ConnectionWatch
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +39,8 @@ class SourceReader:
 
     def poll(self, seconds: float) -> dict[Source, list[Entry]]:
         """The next entries."""
-        if not self._fetched and (batch := poll_batch(self._consumer, _BATCH, seconds)) is not None:
+        trip = round_trip(self._kafka).seconds
+        if not self._fetched and (batch := poll_batch(self._consumer, _BATCH, seconds, trip)) is not None:
             self._watch.reset()
             for error in batch.errors:
                 log.warning("The intake is retrying a read: %s", error.str())

@@ -215,7 +215,8 @@ class _Member(Generic[State]):
 
     def _poll(self, seconds: float) -> None:
         self._refresh_leaders()
-        polled = poll_batch(self._consumer, max(BATCH - self._assignment.waiting, 1), seconds)
+        room = max(BATCH - self._assignment.waiting, 1)
+        polled = poll_batch(self._consumer, room, seconds, self._round_trip.seconds)
         if polled is None:
             return
         for error in polled.errors:

@@ -13,8 +13,8 @@ FETCH = 100
 class Consumer:
     """Each wait brings one more fetch."""
 
-    def __init__(self, held):
-        self.held = held
+    def __init__(self, held, round_trip=0):
+        self.held, self.round_trip = held, round_trip
 
     def consume(self, most, _seconds):
         taken = min(most, self.held)
@@ -22,7 +22,7 @@ class Consumer:
         return [RECORD] * taken
 
     def poll(self, seconds):
-        self.held = self.held or (FETCH if seconds else 0)
+        self.held = self.held or (FETCH if seconds > self.round_trip else 0)
         return next(iter(self.consume(1, 0)), None)
 
 
@@ -39,3 +39,8 @@ class Consumer:
 )
 def test_a_batch_includes_what_came_while_the_caller_was_busy(held, size, seconds, taken):
     assert len(poll_batch(Consumer(held), size, seconds).records) == taken
+
+
+@pytest.mark.parametrize(("round_trip", "taken"), [(0.02, FULL + FETCH), (0.3, FULL + FETCH), (5, FULL)])
+def test_the_wait_for_it_follows_a_slow_kafka_up_to_a_limit(round_trip, taken):
+    assert len(poll_batch(Consumer(FULL, round_trip), 1_000, 0.1, round_trip).records) == taken
