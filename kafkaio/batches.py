@@ -45,7 +45,7 @@ class Batch:
 def poll_batch(consumer: Consumer, size: int, seconds: float, round_trip: float = 0.0) -> Batch | None:
     """Wait for one record or event, and return up to `size`, from about two fetches at most; None on timeout.
 
-    A caller whose turns take many round trips to Kafka gives the seconds of one, which are then worth waiting.
+    `round_trip` is Kafka's, in seconds. It extends the wait for the second fetch, possibly beyond `seconds`.
 
     Raises:
         KafkaException: The consumer had a fatal error.
