@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -33,24 +34,33 @@ class Device:
         self.raw = raw
         self.session_present = bool(raw.connack[2] & 1)
         """The CONNACK's Session Present flag."""
+        self._before_suback: deque[Publish] = deque()
 
     async def next(self) -> Any:
         """The next packet."""
+        return self._before_suback.popleft() if self._before_suback else await self._read()
+
+    async def _read(self) -> Any:
         frame = await self.raw.packet()
         assert frame, "the gateway ended the connection"
         [packet] = read_all([frame], self.raw.version)
         return packet
 
     async def subscribe(self, filter: str, qos: int = 2) -> None:
-        """Subscribe, and check that it was granted."""
+        """Subscribe, and check that it was granted.
+
+        A busy share group's messages can precede the SUBACK, as MQTT permits. They are kept for `next`.
+        """
         self.raw.send(Subscribe(1, (Subscription(filter, qos),)))
-        assert await self.next() == SubAck(1, (qos,))
+        while isinstance(packet := await self._read(), Publish) and filter.startswith("$share/"):
+            self._before_suback.append(packet)
+        assert packet == SubAck(1, (qos,)), packet
 
     async def unsubscribe(self, filter: str) -> None:
         """Unsubscribe from what is subscribed to."""
         self.raw.send(Unsubscribe(2, (filter,)))
         answer = await self.next()
-        assert isinstance(answer, UnsubAck)
+        assert isinstance(answer, UnsubAck), answer
         assert answer.reason_codes in ((), (0,))
 
     async def take(self, count: int) -> list[str]:
@@ -65,7 +75,7 @@ class Device:
                 if packet.qos:
                     self.raw.send((PubAck if packet.qos == 1 else PubRec)(packet.packet_id))
             else:
-                assert isinstance(packet, PubRel)
+                assert isinstance(packet, PubRel), packet
                 unfinished -= 1
                 self.raw.send(PubComp(packet.packet_id))
         return payloads

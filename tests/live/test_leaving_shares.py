@@ -113,17 +113,14 @@ async def test_unsent_qos_2_goes_to_another_member(gw1, gw2, topic, unique, kind
         begun = await leaver.next()
         if how == "alone":
             await leaver.leave()
-        successor.raw.send(Subscribe(1, (Subscription(group, 2),)))
-        early = []
-        while isinstance(packet := await successor.next(), Publish):  # jobs may precede the SUBACK
-            early.append(packet.payload)
+        await successor.subscribe(group)
         if how == "disconnect":
             await leaver.leave()
         elif how == "clean start":
             async with device(gw2, name, V5, clean_start=True) as again:
                 await again.leave()
         async with asyncio.timeout(60):
-            jobs = early + await successor.take(count - 1 - len(early))
+            jobs = await successor.take(count - 1)
         assert sorted(map(int, jobs)) == list(range(1, count))
     async with device(gw2, name, V5) as leaver:
         if how != "clean start":
