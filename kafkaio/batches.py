@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
+from time import sleep
 from typing import cast
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
@@ -15,6 +16,7 @@ from sluicemq.kafka.connection import Kafka
 
 _RESUMED_FETCH = 0.015  # seconds; `fetch.queue.backoff.ms` and a quick round trip
 _SLOWEST_FETCH = 0.5  # further seconds at most, so that timers and rebalances are still served
+_PLANNING = 0.001  # seconds in which librdkafka chooses the partitions of its next fetch
 
 offset_of = cast(Callable[[Message], int], Message.offset)
 """The offset of a consumed record."""
@@ -77,7 +79,14 @@ def poll_batch(consumer: Consumer, size: int, seconds: float, round_trip: float 
 
 def _next_fetch(consumer: Consumer, size: int, seconds: float) -> list[Message]:
     first = consumer.poll(seconds)  # `consume` with a timeout would wait for a full batch
-    return [] if first is None else [first, *consumer.consume(size - 1, 0)]
+    if first is None:
+        return []
+    messages = [first, *consumer.consume(min(size - 1, 1), 0)]
+    if len(messages) > 1 and not messages[1].error():
+        # librdkafka now checks for each partition whether the queue is full. If we emptied it in between, it would
+        # fetch only the later ones, and the others would wait for up to `fetch.wait.max.ms`.
+        sleep(_PLANNING)
+    return messages + consumer.consume(size - len(messages), 0)
 
 
 def last_per_key(batches: Iterable[list[Message]]) -> list[Message]:

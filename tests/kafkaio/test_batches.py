@@ -1,7 +1,9 @@
 """What one poll takes from a consumer that stops fetching while it holds a few records."""
 
+from unittest.mock import Mock
+
 import pytest
-from confluent_kafka import Message
+from confluent_kafka import KafkaError, Message
 
 from kafkaio.batches import poll_batch
 from kafkaio.clients import PREFETCHED_RECORDS as FULL
@@ -44,3 +46,20 @@ def test_a_batch_includes_what_came_while_the_caller_was_busy(held, size, second
 @pytest.mark.parametrize(("round_trip", "taken"), [(0.02, FULL + FETCH), (0.3, FULL + FETCH), (5, FULL)])
 def test_the_wait_for_it_follows_a_slow_kafka_up_to_a_limit(round_trip, taken):
     assert len(poll_batch(Consumer(FULL, round_trip), 1_000, 0.1, round_trip).records) == taken
+
+
+def test_a_new_fetch_stays_queued_while_librdkafka_plans_the_next(monkeypatch):
+    consumer, held = Consumer(0), []
+    monkeypatch.setattr("kafkaio.batches.sleep", lambda _: held.append(consumer.held))
+    assert len(poll_batch(consumer, 1_000, 1).records) == FETCH
+    assert held == [FETCH - 2]
+
+
+@pytest.mark.parametrize(
+    "then", [[], [Message(partition=0, offset=1, error=KafkaError(KafkaError._PARTITION_EOF))]]
+)
+def test_a_lone_record_does_not_wait_for_that(monkeypatch, then):
+    consumer, sleep = Mock(poll=lambda _: RECORD, consume=Mock(side_effect=[[], then, []])), Mock()
+    monkeypatch.setattr("kafkaio.batches.sleep", sleep)
+    assert poll_batch(consumer, 1_000, 1).records == [RECORD]
+    sleep.assert_not_called()

@@ -1,4 +1,4 @@
-"""Reads several of the node's own topics over one consumer."""
+"""Reads the node's own topics."""
 
 from __future__ import annotations
 
@@ -14,15 +14,20 @@ from kafkaio.shared_reader import SharedReader
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import START_SECONDS
 
+_ANSWER_SETTINGS = {
+    "queued.min.messages": 10_000
+}  # answers have no large headers, so their bytes are counted
+
 
 class Downlinks:
     """Passes each topic's records to the component that follows it."""
 
-    def __init__(self, reader: SharedReader, topics: Iterable[str]) -> None:
-        self.starts = dict.fromkeys(topics, 0)
+    def __init__(self, readers: Mapping[str, SharedReader]) -> None:
+        """`readers` is by topic."""
+        self.starts = dict.fromkeys(readers, 0)
         """By topic; see `skip_to_ends`."""
         self._takers: dict[str, Callable[[list[Message]], None]] = {}
-        self._reader = reader
+        self._readers = readers
 
     def follow(self, topic: str, take: Callable[[list[Message]], None]) -> None:
         """Call `take` in the event loop with the records of a topic. An exception in it ends the process (I16)."""
@@ -31,11 +36,12 @@ class Downlinks:
     def start(self) -> None:
         """Start reading all topics, because one that is added later would wait for the fetch in flight."""
         for topic, offset in self.starts.items():
-            self._reader.follow(topic, {0: offset}, partial(self._take, topic))
+            self._readers[topic].follow(topic, {0: offset}, partial(self._take, topic))
 
     def stop(self) -> None:
         """Stop reading. Blocks."""
-        self._reader.unfollow(*self.starts)
+        for topic, reader in self._readers.items():
+            reader.unfollow(topic)
 
     def _take(self, topic: str, batch: Batch) -> None:
         if batch.records and (take := self._takers.get(topic)):  # until then, the node has no clients
@@ -52,12 +58,19 @@ def open_downlinks(
 ) -> tuple[Downlinks, Downlinks]:
     """The readers for messages and for answers, which share the topics in `own`. They do not connect yet.
 
-    The answers are read by `control`, if the process has a reader for them to share.
+    A combined gateway gives its coordinator's reader as `control`, for the answers.
+
+    A remote edge's fetches wait for seconds, and the fetch after a full queue can lack some of a consumer's topics.
+    So each of its message topics has its own consumer, and the answers have a long queue.
     """
     routed = (topics.downlink(node), topics.share_downlink(node), topics.persisted_downlink(node))
     answers = [topic for topic in own if topic not in routed]
-    control = control or SharedReader(kafka, "control", overrides)
-    return Downlinks(SharedReader(kafka, "messages", overrides), routed), Downlinks(control, answers)
+    if control is None:
+        control = SharedReader(kafka, "control", {**_ANSWER_SETTINGS, **(overrides or {})})
+        messages = {topic: SharedReader(kafka, topic, overrides) for topic in routed}
+    else:
+        messages = dict.fromkeys(routed, SharedReader(kafka, "messages", overrides))
+    return Downlinks(messages), Downlinks(dict.fromkeys(answers, control))
 
 
 def skip_to_ends(kafka: Kafka, *readers: Downlinks) -> None:

@@ -15,12 +15,13 @@ from typing import Any, Protocol
 
 from kafkaio import Kafka, KafkaError, Message, TopicPartition
 from kafkaio.batches import Batch, offset_of
+from kafkaio.clients import PREFETCHED_RECORDS
 from kafkaio.reader import Change, LogReader
 from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
-_QUIET_AFTER = 10.0  # seconds since a topic was last added or resumed
+_QUIET_AFTER = 10.0  # seconds since a topic was last added or resumed, or had a burst
 _DENIAL_INTERVAL = 60.0  # seconds between log lines about missing ACLs
 
 
@@ -53,7 +54,7 @@ class Reader:
     def __init__(
         self, kafka: Kafka, name: str, settings: Mapping[str, Any], quiet_settings: Mapping[str, Any] | None
     ) -> None:
-        """`quiet_settings` replace `settings` while the topics do not change; None to keep one consumer."""
+        """`quiet_settings` replace `settings` while little happens; None to keep one consumer."""
         self._kafka = kafka
         self._name = name
         self._settings = settings
@@ -163,6 +164,8 @@ class Reader:
                 takers[id(entry)] = entry.taker
         for taker in takers.values():
             taker.pump()
+        if len(batch.records) >= PREFETCHED_RECORDS and len(self._entries) > 1:
+            self._responsive()  # the fetch after a full queue can lack a topic
 
     def _log_denial(self) -> None:
         if self._loop.time() >= self._log_denial_at:

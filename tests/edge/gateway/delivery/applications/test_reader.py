@@ -2,11 +2,12 @@
 
 from types import SimpleNamespace
 
-from confluent_kafka import KafkaError
+import pytest
+from confluent_kafka import KafkaError, Message
 
 from edge.gateway.delivery.applications import reader as module
 from kafkaio.batches import Batch
-from kafkaio.clients import new_producer
+from kafkaio.clients import PREFETCHED_RECORDS, new_producer
 from tests.live.peers import eventually
 
 SHORT, LONG = {"fetch.wait.max.ms": 10}, {"fetch.wait.max.ms": 20}
@@ -48,3 +49,20 @@ async def test_a_missing_acl_is_logged_once_with_the_topic(mock_kafka, unique, c
         )
     await reader.stop()
     assert caplog.text.count(f"Read on {topic}") == 1
+
+
+@pytest.mark.parametrize(
+    ("count", "burst", "stays_quiet"),
+    [(2, PREFETCHED_RECORDS, False), (2, PREFETCHED_RECORDS - 1, True), (1, PREFETCHED_RECORDS, True)],
+)
+async def test_a_burst_beside_other_topics_ends_the_long_fetches(
+    mock_kafka, unique, count, burst, stays_quiet
+):
+    topics, reader = [unique("app") for _ in range(count)], module.Reader(mock_kafka, "test", SHORT, LONG)
+    for topic in topics:
+        reader.begin(topic, 0, SimpleNamespace(take=id, pump=list))
+    reader._become_quiet(LONG)
+    records = [Message(topic=topics[0], partition=0, offset=offset) for offset in range(burst)]
+    reader._take(reader._generation, Batch(records, version=count))
+    await reader.stop()
+    assert reader._is_quiet == stays_quiet
