@@ -41,9 +41,10 @@ class SharedReader:
             self._is_started = True
             self._loop.call_soon(self._reader.start)  # so that the first fetch has all that are added now
 
-    def unfollow(self, topic: str) -> None:
-        """For shutdown: the topic cannot be followed again. Any thread may call it; it may block."""
-        self._followers.pop(topic, None)
+    def unfollow(self, *topics: str) -> None:
+        """For shutdown: these topics cannot be followed again. Any thread may call it; it may block."""
+        for topic in topics:
+            self._followers.pop(topic, None)
         if not self._followers:
             self._reader.stop()
 

@@ -14,9 +14,8 @@ from kafkaio.shared_reader import SharedReader
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import START_SECONDS
 
-_ANSWER_SETTINGS = {
-    "queued.min.messages": 10_000
-}  # answers have no large headers, so their bytes are counted
+# Answers have no large headers, so the limit on bytes bounds their queue.
+_ANSWER_SETTINGS = {"queued.min.messages": 10_000}
 
 
 class Downlinks:
