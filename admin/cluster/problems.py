@@ -21,6 +21,7 @@ from contracts.state_record import (
     COMBINED,
     COORDINATOR,
     EDGE,
+    INBOX_TRANSACTION_CHECK,
     POSITION_CHECK,
     SESSION_SINK,
     TRANSACTION_CHECK,
@@ -59,6 +60,7 @@ class Cause(Enum):
 
 
 _CAUSE_OF_CHECK = {"kafka": Cause.KAFKA, "routing": Cause.NO_SERVICE, "disk": Cause.DISK}
+_TRANSACTION_CHECKS = (TRANSACTION_CHECK, INBOX_TRANSACTION_CHECK)
 
 
 @dataclass(frozen=True)
@@ -87,9 +89,10 @@ def problems(view: StateView) -> list[Problem]:
         _of_quotas,
     )
     found = [problem for source in sources for problem in source(view)]
-    if held := [problem for problem in found if problem.kind == TRANSACTION_CHECK]:
-        # Every router reports it, and none is to blame.
-        found = [held[0], *(one for one in found if one.kind not in (TRANSACTION_CHECK, "routing", "probes"))]
+    # Every router reports an open transaction. One in their input also explains why they route nothing.
+    held = {problem.kind: problem for problem in found if problem.kind in _TRANSACTION_CHECKS}
+    explained = ("routing", "probes") if TRANSACTION_CHECK in held else ()
+    found = [*held.values(), *(one for one in found if one.kind not in (*held, *explained))]
     return sorted(found, key=lambda problem: list(Cause).index(problem.cause))
 
 
@@ -309,7 +312,7 @@ def _name(state: GatewayState) -> str:
 
 def _failing(who: str, checks: Iterable[FailingCheck]) -> Iterator[Problem]:
     for check in checks:
-        if check.name == TRANSACTION_CHECK:
+        if check.name in _TRANSACTION_CHECKS:
             yield _problem("Kafka", check.name, f"holds messages back: {check.reason}", Cause.NO_SERVICE)
             continue
         cause = _CAUSE_OF_CHECK.get(check.name, Cause.FAILING)

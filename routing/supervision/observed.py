@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from contracts import drop_record
-from contracts.state_record import TRANSACTION_CHECK
+from contracts.state_record import INBOX_TRANSACTION_CHECK, TRANSACTION_CHECK
 from routing.supervision import disk_watch, transaction_watch
 from routing.supervision.checks import liveness_checks, readiness_checks, reported_checks
 from routing.supervision.jvm import Jvm
@@ -61,7 +61,10 @@ def observed(
         awaits_jvm=lambda: jvm.is_awaited,
         is_held_back=lambda: transactions.holds_back(topics.publishes),
     )
-    checks = reported_checks(supervisor, watchdog) | {TRANSACTION_CHECK: transactions.failure}
+    checks = reported_checks(supervisor, watchdog) | {
+        TRANSACTION_CHECK: lambda: transactions.failure(topics.publishes),
+        INBOX_TRANSACTION_CHECK: lambda: transactions.failure(topics.inbox),
+    }
     state = describe(supervisor, trigger, Health.of(checks), router_id, lambda: disks.state)
     reporter = router_reporter(supervisor, state)
     registry, drops = supervisor.metrics.registry, supervisor.metrics.drops

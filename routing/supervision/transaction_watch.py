@@ -42,14 +42,14 @@ class TransactionWatch:
         """Whether a topic has such a transaction."""
         return self._lasting[topic] is not None
 
-    def failure(self) -> Failure | None:
-        """Where messages wait, if they do; a `telemetry.health.Check`."""
-        places = " and in ".join(filter(None, self._lasting.values()))
+    def failure(self, topic: str) -> Failure | None:
+        """Where a topic's messages wait, if they do."""
+        place = self._lasting[topic]
         reason = (
-            f"a transaction stays open in {places}, and later messages wait for it. Find its producer with"
+            f"a transaction stays open in {place}, and later messages wait for it. Find its producer with"
             " `kafka-transactions.sh describe-producers`, and let it commit or abort"
         )
-        return Failure(reason) if places else None
+        return Failure(reason) if place else None
 
     def _find(self, topic: str) -> list[tuple[int, int]]:
         try:

@@ -188,7 +188,7 @@ async def test_an_open_transaction_is_named_and_restarts_nothing(options):
             await eventually(
                 lambda: "".join(warnings()).count(" partition 0 at ") == 2, "the warning", SECONDS
             )
-            assert len(warnings()) == 1
+            assert len(warnings()) == 2
             other.abort_transaction(60)
             assert await client.payloads() == ["held"]
         await eventually(lambda: not warnings(), "the recovery")

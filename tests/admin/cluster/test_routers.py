@@ -60,3 +60,15 @@ def test_the_shared_key_lists_only_a_router_of_an_earlier_version(states):
 def test_a_state_must_match_its_key():
     with pytest.raises(RecordError, match="does not match"):
         state_record.decode(b"router/west", state_record.encode(ACTIVE)[1])
+
+
+@pytest.mark.parametrize(
+    ("check", "is_router_blamed"),
+    [(state_record.TRANSACTION_CHECK, False), (state_record.INBOX_TRANSACTION_CHECK, True)],
+)
+def test_only_an_open_transaction_in_its_own_input_excuses_a_router(states, check, is_router_blamed):
+    held = state_record.FailingCheck(check, "it stays open", ACTIVE.at_ms)
+    stalled = state_record.FailingCheck("routing", "nothing comes through", ACTIVE.at_ms)
+    _, warnings = shown(states, replace(ACTIVE, failing=(stalled, held)), replace(STANDBY, failing=(held,)))
+    blame = ["Router east fails its routing check: nothing comes through."] if is_router_blamed else []
+    assert warnings == ["Kafka holds messages back: it stays open.", *blame]
