@@ -5,7 +5,8 @@ from __future__ import annotations
 import threading
 from array import array
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import groupby
 from typing import NamedTuple
@@ -15,7 +16,7 @@ from contracts.persisted_log import has_offset, is_shared, unfinished_in
 from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
-from stores.port import PAGE_BYTES, Store
+from stores.port import PAGE_BYTES, ClientBacklog, Store
 
 
 class Queue(NamedTuple):
@@ -45,16 +46,13 @@ class Backlogs:
             KafkaException: Kafka does not answer, or the read was cancelled.
             StoreUnavailableError: The store does not answer.
         """
-        partition = self._partition(key)
-        with self._lock:
-            end = self._ranges.end(partition)
-            stored = self._store.backlog(partition, key, PAGE_BYTES)
-            backlog = Backlog(key, stored, Room(PAGE_BYTES))
-            self._ranges.complete(partition, {key: backlog}, end)
-        messages = backlog.first_messages()
-        unread = array("q", backlog.offsets)[len(messages) :]
-        shared = array("q", (at for at in unread if at in backlog.shared))
-        return Queue(messages, range(0) if backlog.is_cleared else stored.trimmed, unread, shared)
+        return dict(self.read_all([key]))[key]
+
+    def read_all(self, keys: Iterable[str]) -> Iterator[tuple[str, Queue]]:
+        """The same for many keys, in any order. Those whose stored messages fill a page share a pass over the log."""
+        for partition, own in self._by_partition(keys).items():
+            while own:
+                yield from self._read_some(partition, own)
 
     def messages(self, key: str, offsets: Sequence[int]) -> Iterator[Message]:
         """The messages at ascending offsets, page by page: from the store, or else the log. Raises as `read`."""
@@ -74,6 +72,11 @@ class Backlogs:
         """The log's records from an offset on, with duplicates; raises `KafkaException`."""
         return self._ranges.follow(self._partition(key), key, start)
 
+    def since_all(self, starts: Mapping[str, int]) -> Iterator[Message | Event]:
+        """The same for many keys, in one pass over each partition. So it can include earlier records."""
+        for partition, own in self._by_partition(starts).items():
+            yield from self._ranges.follow_all(partition, own, min(starts[key] for key in own))
+
     def logged(self, key: str, offsets: Sequence[int]) -> Iterator[Message]:
         """The messages that the log still has at ascending offsets, queued or not; raises `KafkaException`."""
         records = (
@@ -89,8 +92,35 @@ class Backlogs:
         """Disconnect. No read may be in progress."""
         self._ranges.stop()
 
+    def _read_some(self, partition: int, keys: deque[str]) -> list[tuple[str, Queue]]:
+        """Remove the first keys, and read their queues."""
+        stored: dict[str, ClientBacklog] = {}
+        size, room = 0, Room(PAGE_BYTES)
+        with self._lock:
+            end = self._ranges.end(partition)
+            while keys and size < PAGE_BYTES:
+                key = keys.popleft()
+                stored[key] = self._store.backlog(partition, key, PAGE_BYTES)
+                size += sum(one.size for one in stored[key].messages)
+            backlogs = {key: Backlog(key, one, room) for key, one in stored.items()}
+            self._ranges.complete(partition, backlogs, end)
+        return [(key, _queue(backlog, stored[key].trimmed)) for key, backlog in backlogs.items()]
+
+    def _by_partition(self, keys: Iterable[str]) -> dict[int, deque[str]]:
+        found: defaultdict[int, deque[str]] = defaultdict(deque)
+        for key in keys:
+            found[self._partition(key)].append(key)
+        return found
+
     def _partition(self, key: str) -> int:
         return partition_of(encode_key(key), self._partitions)
+
+
+def _queue(backlog: Backlog, trimmed: range) -> Queue:
+    messages = backlog.first_messages()
+    unread = array("q", backlog.offsets)[len(messages) :]
+    shared = array("q", (at for at in unread if at in backlog.shared))
+    return Queue(messages, range(0) if backlog.is_cleared else trimmed, unread, shared)
 
 
 def stored_or_logged(

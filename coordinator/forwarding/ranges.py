@@ -6,6 +6,7 @@ import asyncio
 from array import array
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import chain
 from threading import Event as Flag
 
 from contracts.client_offsets import client_offsets
@@ -84,10 +85,16 @@ class OffsetRangeReader:
         self, partition: int, key: str, start: int, end: int | None = None
     ) -> Iterator[Message | Event]:
         """One client's records, with duplicates, by default up to the log's end; raises `KafkaException`."""
+        return self.follow_all(partition, [key], start, end)
+
+    def follow_all(
+        self, partition: int, keys: Sequence[str], start: int, end: int | None = None
+    ) -> Iterator[Message | Event]:
+        """The same for several clients in one pass. Only each one's records are in order."""
         end = self.end(partition) if end is None else end
         while start < end:
-            found, start = self.scan(partition, [key], range(max(start, 0), end), _FOLLOWED)
-            yield from found.get(key, ())
+            found, start = self.scan(partition, keys, range(max(start, 0), end), _FOLLOWED)
+            yield from chain.from_iterable(found.values())
 
     async def unfinished(
         self,

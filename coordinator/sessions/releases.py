@@ -5,6 +5,7 @@ A QoS 2 message that was sent never goes to another member [MQTT-4.8.2-5]; a QoS
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 from contracts import publish_record
@@ -48,26 +49,57 @@ class Releases:
             seen.update((one.client_id, one.offset) for one in new)
             return new
 
-        cleared = {one.client_id for one in effects if isinstance(one, Clear | Release)}
-        room, released = MOST_RETURNED_BYTES, set()
-        for effect in effects:
-            if isinstance(effect, Release) and effect.client_id not in released:
-                released.add(effect.client_id)
-                queue = backlogs.read(effect.client_id)
-                shared = unseen(queue.messages)
-                first = shared if room > 0 else []
-                room -= sum(one.memory_bytes for one in first)
-                later = [*(one.offset for one in shared[len(first) :]), *queue.unread_shared]
-                seen.update((effect.client_id, offset) for offset in queue.unread_shared)
-                returns.append(_released(effect, queue, first, has_more=bool(later)))
-                if ends := [*later, *queue.trimmed[:1], *queue.trimmed[-1:]]:
-                    trimmed(effect, range(min(ends), max(ends) + 1))
-            elif isinstance(effect, Recover) and effect.offsets:
-                records = backlogs.since(effect.client_id, min(effect.offsets))
-                has_queue = effect.has_queue and effect.client_id not in cleared
-                late = stranded(set(effect.offsets), records, has_queue=has_queue)
-                returns.append(Return(effect.client_id, DEVICE, unseen(late)))
+        # Only a client's first release finds its queue.
+        releases = {one.client_id: one for one in reversed(effects) if isinstance(one, Release)}
+        room = MOST_RETURNED_BYTES
+        for client_id, queue in backlogs.read_all(releases):
+            shared = unseen(queue.messages)
+            first = shared if room > 0 else []
+            room -= sum(one.memory_bytes for one in first)
+            later = [*(one.offset for one in shared[len(first) :]), *queue.unread_shared]
+            seen.update((client_id, offset) for offset in queue.unread_shared)
+            returns.append(_released(releases[client_id], queue, first, has_more=bool(later)))
+            if ends := [*later, *queue.trimmed[:1], *queue.trimmed[-1:]]:
+                trimmed(releases[client_id], range(min(ends), max(ends) + 1))
+        for client_id, offsets in _stranded_offsets(effects, backlogs):
+            returns.append(Return(client_id, DEVICE, unseen(backlogs.logged(client_id, offsets))))
         return returns
+
+
+class _LateDeliveries:
+    """What has become of the messages that a dispatcher queued for a member after it had left."""
+
+    def __init__(self, offsets: Iterable[int] = ()) -> None:
+        self.unfinished = set(offsets)
+        self._cleared = 0
+
+    def take(self, record: Message | Event) -> None:
+        """Apply the member's next record."""
+        if isinstance(record, Message):
+            return
+        if record.kind is EventKind.CLEARED:
+            self._cleared = record.offset
+        elif record.kind in ACKNOWLEDGEMENTS:
+            self.unfinished.difference_update(record.offsets)
+
+    def is_stranded(self, offset: int, *, has_queue: bool) -> bool:
+        """Whether a message is neither complete nor in the queue of a session."""
+        return offset in self.unfinished and (offset < self._cleared or not has_queue)
+
+
+def _stranded_offsets(effects: Sequence[Effect], backlogs: Backlogs) -> Iterator[tuple[str, list[int]]]:
+    """For each `Recover` that has any. All share one pass over the log, because CONNECTs wait for it."""
+    recoveries = [one for one in effects if isinstance(one, Recover) and one.offsets]
+    cleared = {one.client_id for one in effects if isinstance(one, Clear | Release)}
+    late: defaultdict[str, _LateDeliveries] = defaultdict(_LateDeliveries)
+    for one in recoveries:
+        late[one.client_id].unfinished.update(one.offsets)
+    for record in backlogs.since_all({client_id: min(own.unfinished) for client_id, own in late.items()}):
+        late[record.client_id].take(record)
+    for one in recoveries:
+        own, has_queue = late[one.client_id], one.has_queue and one.client_id not in cleared
+        if offsets := sorted(at for at in one.offsets if own.is_stranded(at, has_queue=has_queue)):
+            yield one.client_id, offsets
 
 
 def _released(release: Release, queue: Queue, shared: Sequence[Message], *, has_more: bool) -> Return:
@@ -103,19 +135,10 @@ def is_below_qos_2(message: Message, groups_below_2: Container[str]) -> bool:
         return False
 
 
-def stranded(
-    offsets: Container[int], records: Iterable[Message | Event], *, has_queue: bool
-) -> list[Message]:
-    """The messages at these offsets that are neither complete nor in the queue of a session."""
-    unfinished: dict[int, Message] = {}
-    cleared = 0
+def stranded(offsets: Iterable[int], records: Sequence[Message | Event], *, has_queue: bool) -> list[Message]:
+    """One member's messages at these offsets that are neither complete nor in the queue of a session."""
+    late = _LateDeliveries(offsets)
     for record in records:
-        if isinstance(record, Message):
-            if record.offset in offsets:
-                unfinished[record.offset] = record
-        elif record.kind is EventKind.CLEARED:
-            cleared = record.offset
-        elif record.kind in ACKNOWLEDGEMENTS:
-            for offset in record.offsets:
-                unfinished.pop(offset, None)
-    return [one for one in unfinished.values() if one.offset < cleared or not has_queue]
+        late.take(record)
+    messages = (one for one in records if isinstance(one, Message))
+    return [one for one in messages if late.is_stranded(one.offset, has_queue=has_queue)]

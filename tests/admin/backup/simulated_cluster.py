@@ -73,7 +73,9 @@ class SimulatedCluster:
         self.finished = {name: set() for name in RECEIVERS}
         self.moving = 0
         """How many components have written messages to a new place, and not yet removed them from the old one."""
-        self._releases = Releases(SimpleNamespace(read=self._read, since=self._records_since))
+        self._releases = Releases(
+            SimpleNamespace(read_all=self._read, since_all=self._since_all, logged=self._logged)
+        )
         self._levels = self.random.choice(((1,), (1, 2)))
         self._numbers = count()
         self._owner = Ownership()
@@ -380,8 +382,14 @@ class SimulatedCluster:
         changes = self._fold(partition, self._folds[partition]).clients.get(key)
         return list(changes.added.values()) if changes else []
 
-    def _read(self, key):
-        return Queue(self._queue(key), range(0))
+    def _read(self, keys):
+        return [(key, Queue(self._queue(key), range(0))) for key in keys]
+
+    def _since_all(self, starts):
+        return [one for key, start in starts.items() for one in self._records_since(key, start)]
+
+    def _logged(self, key, offsets):
+        return [one for one in self._records_since(key, offsets[0]) if one.offset in offsets]
 
     def _records_since(self, key, start):
         records = self.kafka.read(TOPICS.persisted, partition_of(key.encode(), PARTITIONS), start)

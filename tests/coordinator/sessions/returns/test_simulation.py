@@ -295,7 +295,7 @@ class Members(World):
         ranges = OffsetRangeReader(self.context.kafka, TOPICS.persisted)
         backlogs = Backlogs(self.store, ranges, 1)
         if self.store is None:
-            backlogs.read = self.read
+            backlogs.read_all = lambda keys: ((key, self.read(key)) for key in keys)
         reader = QueueReader(self.context, backlogs, bool)
         ranges._offsets = ranges._ranges = reader._offsets = reader._ranges = self
         returns = ReturnScheduler(reader, self.view().groups, lambda: self.now)
