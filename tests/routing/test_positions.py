@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 
 from routing.routes.kafka import RouteLog
@@ -40,8 +42,9 @@ def test_a_time_needs_its_zone() -> None:
 @pytest.mark.integration
 def test_positions_resolve_to_offsets(broker: Broker) -> None:
     name = broker.topics.publishes
-    for at_ms in (1_700_000_001_000, 1_700_000_002_000, 1_700_000_003_000):
-        broker.producer.produce(name, b"", b"k", partition=0, timestamp=at_ms)
+    at = int(time.time()) - 60  # within the retention, or Kafka may delete the records meanwhile
+    for second in (at - 1, at, at + 1):
+        broker.producer.produce(name, b"", b"k", partition=0, timestamp=1_000 * second)
     broker.flush()
     log = RouteLog(broker.bootstrap, name)
 
@@ -50,9 +53,9 @@ def test_positions_resolve_to_offsets(broker: Broker) -> None:
 
     assert offsets("earliest") == {0: 0, 1: 0}
     assert offsets("latest") == {0: 3, 1: 0}
-    assert offsets("1700000002000") == offsets("1700000002") == {0: 1, 1: 0}
-    assert offsets("1700000002001") == {0: 2, 1: 0}
-    assert offsets("1700000009000") == {0: 3, 1: 0}
+    assert offsets(f"{at}000") == offsets(f"{at}") == {0: 1, 1: 0}
+    assert offsets(f"{at}001") == {0: 2, 1: 0}
+    assert offsets(f"{at + 7}000") == {0: 3, 1: 0}
     assert offsets(encode_offsets({0: 2, 1: 0})) == {0: 2, 1: 0}
     with pytest.raises(PositionError, match="for each of them"):
         offsets('{"0": 1}')
