@@ -49,7 +49,7 @@ class Backlogs:
         return dict(self.read_all([key]))[key]
 
     def read_all(self, keys: Iterable[str]) -> Iterator[tuple[str, Queue]]:
-        """The same for many keys, in any order. Those whose stored messages fill a page share a pass over the log."""
+        """The same for many keys, in any order. They share a pass over the log until a page of the store is read."""
         for partition, own in self._by_partition(keys).items():
             while own:
                 yield from self._read_some(partition, own)
@@ -63,17 +63,13 @@ class Backlogs:
 
         With `has_ended`, they include those that the end of the session has cleared.
         """
-        records = self.since(key, trimmed.start) if trimmed else ()
+        records = self.since_all({key: trimmed.start}) if trimmed else ()
         return unfinished_in(
             (one for one in records if not (has_ended and _is_cleared(one))), trimmed, is_shared
         )
 
-    def since(self, key: str, start: int) -> Iterator[Message | Event]:
-        """The log's records from an offset on, with duplicates; raises `KafkaException`."""
-        return self._ranges.follow(self._partition(key), key, start)
-
     def since_all(self, starts: Mapping[str, int]) -> Iterator[Message | Event]:
-        """The same for many keys, in one pass over each partition. So it can include earlier records."""
+        """These keys' records, with duplicates, from the lowest start in each partition; raises `KafkaException`."""
         for partition, own in self._by_partition(starts).items():
             yield from self._ranges.follow_all(partition, own, min(starts[key] for key in own))
 

@@ -88,7 +88,7 @@ class _LateDeliveries:
 
 
 def _stranded_offsets(effects: Sequence[Effect], backlogs: Backlogs) -> Iterator[tuple[str, list[int]]]:
-    """For each `Recover` that has any. All share one pass over the log, because CONNECTs wait for it."""
+    """Each member's late messages that no session will deliver. CONNECTs wait for this, so it reads the log once."""
     recoveries = [one for one in effects if isinstance(one, Recover) and one.offsets]
     cleared = {one.client_id for one in effects if isinstance(one, Clear | Release)}
     late: defaultdict[str, _LateDeliveries] = defaultdict(_LateDeliveries)
