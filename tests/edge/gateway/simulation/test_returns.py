@@ -69,8 +69,13 @@ async def returning_run(name, seed):
     return []
 
 
+MORE_SEEDS = [
+    pytest.param(range(first, first + 125), marks=pytest.mark.long) for first in range(25, 400, 125)
+]
+
+
 @pytest.mark.parametrize("name", ["device", "app"])
-@pytest.mark.parametrize("seeds", [range(25), pytest.param(range(25, 400), marks=pytest.mark.long)], ids=str)
+@pytest.mark.parametrize("seeds", [range(25), *MORE_SEEDS], ids=str)
 def test_a_resumed_session_misses_nothing(name, seeds):
     for seed in seeds:
         assert returning_run(name, seed) == [], f"seed {seed}"
