@@ -214,6 +214,25 @@ def test_the_backlog_of_a_refused_topic_is_diverted_once_others_have_passed(monk
     simulate(monkeypatch, 0, scenario)
 
 
+def test_a_success_proves_nothing_about_a_message_that_first_fails_later(monkeypatch):
+    """One bad message and then an outage would look the same, so the backlog waits for further successes."""
+
+    async def scenario(world):
+        out, world.answer = Traffic(world, world.local, world.remote, "out"), refusing(500)
+        out.send("a", is_bad=True)
+        out.send("b", 5)
+        out.send("a", 5 * WINDOW, is_bad=True)
+        await world.start("webhook")
+        await asyncio.sleep(300)
+        assert (len(out.diverted), out.missing(), world.stats.state) == (1, [], "retrying")
+        out.send("b", 5)
+        await world.within(120, lambda: not world.local.queue)
+        assert out.diverted == {one for one in out.sent if one.startswith(b"bad")}
+        assert not out.missing()
+
+    simulate(monkeypatch, 0, scenario)
+
+
 OF_CONTENT = [("webhook", 400), ("5", Answer(PUBACK, 0x99)), ("5", Answer(DISCONNECT, 0x99))]
 
 

@@ -86,18 +86,20 @@ async def test_a_topic_behind_several_windows_of_a_refused_one_flows(
     stack, connect, topic, unique, tmp_path, monkeypatch
 ):
     monkeypatch.setattr("edge.integrations.policy.PATIENCE_SECONDS", 2.0)
-    name, peer, numbers = (
-        unique("ahead"),
-        await connect(stack.mqtt[0]),
-        [str(number) for number in range(2_500)],
-    )
+    name, numbers = unique("ahead"), [str(number) for number in range(2_500)]
+    peer, witness = await connect(stack.mqtt[0]), await connect(stack.mqtt[0])
+    await witness.subscribe(f"{topic}/refused", qos=1)
     await peer.subscribe(f"$integrations/{name}/dead-letters", qos=1)
     with HttpEndpoint(lambda request: 500 if b"/refused" in request.body else 200) as endpoint:
         text = f'[webhook.{name}]\nfilters = "{topic}/+"\nurl = "{endpoint.url}"'
         async with integrating(tmp_path, stack.mqtt[1], text):
-            await asyncio.gather(*(peer.publish(f"{topic}/refused", number) for number in numbers))
-            for number in numbers[:5]:
-                await peer.publish(f"{topic}/good", number)
+            pass
+        await asyncio.gather(*(peer.publish(f"{topic}/refused", number) for number in numbers))
+        # Two topics share no order, so the other one would overtake any that the router has not yet written.
+        await witness.take(len(numbers))
+        for number in numbers[:5]:
+            await peer.publish(f"{topic}/good", number)
+        async with integrating(tmp_path, stack.mqtt[1], text):
             assert [json.loads(one)["payload"] for one in await peer.payloads(len(numbers), 120)] == numbers
             await eventually(lambda: len({one["id"] for one in endpoint.documents()}) == 5, "the other topic")
     assert list(dict.fromkeys(one["payload"] for one in endpoint.documents())) == numbers[:5]
