@@ -207,7 +207,9 @@ def unique() -> Callable[[str], str]:
 
 
 def pytest_report_teststatus(report):
-    """Name a failed test at once. A run that is ended at a time limit prints no summary."""
+    """Name a failed or rerun test at once. A run that is ended at a time limit prints no summary."""
+    if report.outcome == "rerun":
+        return "rerun", f"\nRERUN {report.nodeid}\n{report.longreprtext[-2_000:]}\n", "RERUN"
     if report.failed and report.when == "call":
         return "failed", f"\nFAILED {report.nodeid}\n", "FAILED"
     return None
