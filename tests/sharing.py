@@ -12,7 +12,8 @@ from tests.suites import SUITES, suite_of
 
 SEQUENCES = (
     # Two stacks on two cores take about twice as long, or more. The groups that suffer most from a busy machine
-    # are last, when the other workers have finished.
+    # are last, when the other workers have finished. Linux gives each session an equal share of the CPU. Each
+    # component of a stack has its own, but all workers, with their clients and jobs, have one together.
     (
         "tests/live/",
         "tests/docs/test_integrations.py",
@@ -20,9 +21,10 @@ SEQUENCES = (
         "tests/compatibility/test_versions.py",
         "tests/sizes/",
         "tests/live/failures/",
-        "tests/bench/chaos/test_run.py",
         "tests/slow_kafka/",
         "tests/cluster/",
+        "tests/bench/chaos/test_run.py",
+        "tests/routing/test_job.py",
         "tests/storm/",
     ),
     ("tests/library/test_platforms.py", "tests/ageing/"),
