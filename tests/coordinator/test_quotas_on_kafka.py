@@ -116,7 +116,7 @@ def data_bytes(pid):
     return int(re.search(r"VmData:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) << 10
 
 
-@pytest.mark.system
+@pytest.mark.long
 @pytest.mark.skipif(sys.platform != "linux", reason="needs prlimit")
 async def test_a_gateway_under_a_memory_cap_survives_ten_times_its_quotas(cluster):
     count, size = 256, 256 << 10

@@ -207,6 +207,7 @@ def test_variants(spark):
     assert read(spark, nested, "v variant, n int", "to_json(data)") == nested
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize("kind", ["timestamp", "string"])
 def test_times(spark, kind):
     micros = AT * 1_000_000
@@ -258,8 +259,8 @@ def test_the_default_event_time_is_that_of_a_spooled_publish(spark):
     assert select_messages(given, "#").selectExpr("unix_seconds(event_time)").collect() == [(1,)]
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("any_size")
-@pytest.mark.long_repeats
 def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
     chance, whole = (
         random.Random(30),
@@ -323,6 +324,7 @@ def test_wide_and_nested_messages_are_plain_and_read_whole(spark):
     assert found == [*((json.loads(one), True) for one in payloads), ({"fCnt": 2}, False)]
 
 
+@pytest.mark.long
 def test_a_wide_schema_with_conditions_on_its_fields(spark):
     names = [f"f{number}" for number in range(400)]
     given = records(spark, {"value": json.dumps(dict.fromkeys(names, 1)).encode()}, {"value": b'{"F7":2}'})
@@ -369,6 +371,7 @@ def is_kept(sent, found):
     return sent == found
 
 
+@pytest.mark.long
 def test_an_inferred_schema_reads_its_sample_without_an_error_or_a_loss(spark):
     chance = random.Random(44)
     devices = {f"d{number}": device(chance, 3) for number in range(40)}

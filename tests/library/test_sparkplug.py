@@ -266,6 +266,7 @@ def test_times_before_1970_and_numbers_that_json_lacks():
     ]
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize("partitions", [1, 4], ids=["ordering rule", "no rule"])
 def test_rebirths_in_a_large_batch(spark, partitions):
     """With the rule, offsets order the messages whatever the gateways' clocks say. Without it, time and `seq` do."""

@@ -249,6 +249,7 @@ def test_a_store_of_another_kafka_is_rejected(spark: SparkSession, log: Log, set
         store_all(spark, other, settings)
 
 
+@pytest.mark.long
 def test_a_running_sink_that_retention_overtakes_counts_the_gap_once(spark, log, tmp_path, monkeypatch):
     def run_late(batch, work):
         if not deleted.is_set():
@@ -269,6 +270,7 @@ def test_a_running_sink_that_retention_overtakes_counts_the_gap_once(spark, log,
         ]
 
 
+@pytest.mark.long
 def test_a_full_redis_drains(spark, log):
     with running("redis") as server:
         settings = StoreSettings(**server.fresh())
@@ -310,6 +312,7 @@ def test_only_more_than_a_few_records_need_a_worker(
     assert on_workers.called == uses_workers
 
 
+@pytest.mark.long
 def test_a_failing_worker_is_named_until_a_batch_succeeds(spark, log, tmp_path, monkeypatch):
     log.messages("c", 20)
     with monkeypatch.context() as patch:

@@ -86,6 +86,7 @@ def test_confirmed_messages_are_stored(spark: SparkSession, publishes: Publishes
         assert stored(store)[0].client_id == "publisher"
 
 
+@pytest.mark.long_repeats
 @pytest.mark.integration
 @pytest.mark.parametrize(
     ("flags", "wanted"),

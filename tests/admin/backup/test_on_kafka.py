@@ -92,8 +92,8 @@ async def resumed(address, client_id, count):
     return payloads
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("client_id", ["lamp", "app1"])
-@pytest.mark.long_repeats
 async def test_open_qos_2_exchanges_keep_their_packet_ids(copying, start, client_id):
     gateway, address = await start("gw1", **APPLICATIONS)
     await subscribed(address, client_id)
@@ -171,6 +171,7 @@ async def test_queues_retained_delayed_and_identity_are_copied(copying, start, t
     assert (stat.S_IMODE(copying.folder.stat().st_mode), modes) == (0o700, {0o600})
 
 
+@pytest.mark.long
 async def test_a_live_backup_is_restored_once_after_an_interruption(copying, start, monkeypatch):
     _, address = await start("gw1", **APPLICATIONS)
     await subscribed(address, "app1")

@@ -194,6 +194,7 @@ def test_integrations_are_listed_and_a_stopped_one_is_forgotten(visit):
     expect(visitor.row("retired")).to_be_hidden()
 
 
+@pytest.mark.long
 def test_dead_letters_are_paged_read_as_text_and_resent(visit):
     visitor = visit(UserRole.OPERATOR, "/integrations")
     visitor.row("alarms").get_by_role("link").click()
@@ -255,6 +256,7 @@ def test_a_delayed_message_is_cancelled(visit: Visit) -> None:
     expect(visitor.row("No delayed messages")).to_be_visible()
 
 
+@pytest.mark.long
 def test_stored_messages_are_paged_by_offset_and_shown_as_text(visit: Visit) -> None:
     visitor = visit(UserRole.VIEWER, "/stored-messages")
     page = visitor.page

@@ -7,7 +7,7 @@ from admin.console.pages.overview import REFRESH_SECONDS
 from identity.roles import UserRole
 from tools.browser import TIMEOUT_MS
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)
 
 FAILURES = [f"<b>failure {number}</b> " + "with a long reason " * 10 for number in range(15)]

@@ -43,6 +43,7 @@ run(GatewayConfig(node="gw1", kafka=sys.argv[1], topic_prefix=sys.argv[2], port=
 """
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize("component", ["producer", "reader"])
 async def test_a_fatal_error_ends_the_process(cluster, component):
     arguments = (sys.executable, "-c", _RUN, cluster.kafka, cluster.topics.prefix, component)

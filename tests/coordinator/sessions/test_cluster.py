@@ -392,6 +392,7 @@ async def test_the_last_gateway_publishes_its_wills_on_a_slow_kafka(start, clust
     assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("two")
 async def test_a_delayed_will_survives_its_gateways_shutdown(
     start: Starting, cluster: Cluster, unique: Callable[[str], str]

@@ -123,6 +123,7 @@ async def test_a_failed_commit_repeats_nothing(scene, monkeypatch):
         await scene.deliver(5)
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize("persistent", [True, False])
 async def test_appends_and_transactions_keep_one_order(scene, monkeypatch, persistent):
     monkeypatch.setattr(commits, "INTERVAL", 0.0)
@@ -134,6 +135,7 @@ async def test_appends_and_transactions_keep_one_order(scene, monkeypatch, persi
         assert await scene.members.take(len(sent)) == sent
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize("expiry", [0, None], ids=["ends", "disconnects"])
 async def test_an_append_that_comes_after_its_member_has_left_goes_to_another(scene, expiry):
     decided, left = threading.Event(), threading.Event()

@@ -15,7 +15,7 @@ from admin.stack.submission import Job
 from admin.stack.wheel import build_wheel
 from tests.docs.deployment.product import DEPLOY
 
-pytestmark = pytest.mark.system
+pytestmark = pytest.mark.long
 
 SCRIPT = DEPLOY / "install.sh"
 

@@ -155,6 +155,7 @@ async def test_a_blocked_batch_is_reported_and_rebalances_are_still_served(group
     await eventually(lambda: first.worker.failure() is None, "the recovery")
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize("until", ["it has recovered", "the other leaves"])
 async def test_a_member_that_was_cut_off_stays_out_of_a_working_group(group, monkeypatch, until):
     group.create(2)

@@ -50,6 +50,7 @@ def delivered(found):
     return [(topic, payload) for _, topic, payload in told(found)]
 
 
+@pytest.mark.long
 def test_a_failing_rule_yields_nothing(run):
     hot = b'{"celsius": 21}'
     text = rule(ALARM, name="alarms") + rule("SELECT 'copy' AS topic FROM messages WHERE topic = 's/1'", 2)
@@ -75,6 +76,7 @@ def test_a_failing_transformation_drops_the_message_or_is_skipped(run, reports_t
     assert reports == (expected if reports_to else [])
 
 
+@pytest.mark.long
 def test_output_that_cannot_be_routed_is_reported_but_a_filtered_message_is_not(run, monkeypatch):
     monkeypatch.setattr("routing.hooks.transformations.LARGEST_RECORD_BYTES", 300_000)
     text = sql(

@@ -283,7 +283,7 @@ def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     assert decode_route(found[1].headers) == Route(RULES + RULE_STRIDE + 2, 1, "probet", "r")
 
 
-@pytest.mark.integration
+@pytest.mark.long
 def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tmp_path: Path) -> None:
     """A rewritten topic keeps the in-band routes that still match; an unchanged one keeps all (I2)."""
     hits = [RouteHit("#", "n1"), RouteHit("a/+", "n2"), RouteHit("+/b", "n3")]
@@ -336,7 +336,7 @@ def test_unused_hook_features_add_no_plan_operators(spark: SparkSession, tmp_pat
     assert ruled.count("Scan ExistingRDD") == without.count("Scan ExistingRDD")  # one source, read once
 
 
-@pytest.mark.integration
+@pytest.mark.long
 def test_each_kafka_topic_gets_what_its_size_limit_allows(spark, tmp_path):
     hooked = hooks(
         spark, tmp_path, rule("SELECT topic, payload FROM messages", more='kafka_topic = "alarms"')

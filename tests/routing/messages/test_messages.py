@@ -123,7 +123,7 @@ def test_without_probes(spark: SparkSession) -> None:
     assert_df_equality(kept, given.where("offset != 5"), ignore_row_order=True)
 
 
-@pytest.mark.integration
+@pytest.mark.long
 def test_the_data_source_matches_the_transform(spark: SparkSession, broker: Broker) -> None:
     for key, value, headers in RECORDS:
         broker.write(key, value, headers, partition=1)

@@ -58,6 +58,7 @@ INVALID = [
 ]
 
 
+@pytest.mark.long
 def test_both_writers_reject_the_same_rows(spark):
     rows = [{"topic": "t", "payload": ""} | fields for fields, _ in INVALID]
     rows.append({"topic": "$delayed/5/t", "payload": ""})

@@ -244,6 +244,7 @@ def test_an_expiry_survives_a_concurrent_batch_and_a_crash(spark, tmp_path, monk
     assert files(tmp_path) == [tmp_path / kept.path]
 
 
+@pytest.mark.long
 def test_an_unsettled_hour_is_not_compacted(
     spark: SparkSession, publishes: Publishes, tmp_path: Path
 ) -> None:
@@ -298,6 +299,7 @@ def test_a_conflicting_commit_is_rejected(spark: SparkSession, tmp_path: Path) -
     assert len(list((tmp_path / "_archive").glob("*.json"))) == 10
 
 
+@pytest.mark.long
 def test_the_archive_can_be_routed(spark: SparkSession, publishes: Publishes, tmp_path: Path) -> None:
     publishes.publish(20)
     archive_all(spark, publishes, tmp_path)

@@ -131,6 +131,7 @@ async def two(start: Starting) -> tuple[tuple[Gateway, MqttAddress], tuple[Gatew
     return one, other
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize(("version", "code"), [(4, 0x80), (5, 0x83)])
 async def test_subscribing_without_a_share_topic_is_rejected(
     start: Starting, caplog: pytest.LogCaptureFixture, version: int, code: int
@@ -209,6 +210,7 @@ async def test_messages_wait_while_no_member_is_connected(
         assert members.came.empty()
 
 
+@pytest.mark.long_repeats
 @pytest.mark.usefixtures("entity")
 @pytest.mark.parametrize("has_member", [True, False])
 async def test_a_group_whose_offsets_expired_keeps_its_backlog_while_it_has_a_member(
@@ -246,6 +248,7 @@ async def test_a_group_has_its_strategy(
         assert sorted([a.numbers, b.numbers], key=len)[0] == []
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("entity")
 async def test_a_member_that_unsubscribes_gets_no_more(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
@@ -288,6 +291,7 @@ async def test_an_uncommitted_batch_is_delivered_once(
         assert members.came.empty()
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("entity")
 async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, start, unique, monkeypatch):
     members, name = Members(), unique("app")
@@ -298,6 +302,7 @@ async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, start,
         assert not skipped.numbers
 
 
+@pytest.mark.long
 async def test_records_of_a_recreated_share_topic_are_not_duplicates(
     cluster: Cluster, entity: str, start: Starting, unique: Callable[[str], str]
 ) -> None:

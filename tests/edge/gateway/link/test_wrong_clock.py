@@ -85,6 +85,7 @@ async def test_an_edge_goes_by_the_time_of_the_cluster(cluster, start, tmp_path,
         await asyncio.to_thread(supervisor.stop)
 
 
+@pytest.mark.long
 @SHIFTS
 async def test_a_spool_from_before_the_first_contact(cluster, start, tmp_path, shift):
     since_ms = 1_000 * time.time()
