@@ -89,9 +89,8 @@ class JwtProvider:
         wanted = {"exp": requirements.must_expire, "iss": requirements.issuer, "aud": requirements.audience}
         claims: Mapping[str, Any] = jwt.decode(
             token,
-            key,
-            # Allow only the algorithm that the key was selected for.
-            algorithms=[algorithm],
+            # Bound to the algorithm that it was selected for.
+            jwt.Key.load(key, algorithm),
             issuer=requirements.issuer,
             audience=requirements.audience,
             leeway=requirements.leeway,

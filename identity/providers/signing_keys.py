@@ -82,7 +82,7 @@ def shared_secret(secret: str, algorithms: Sequence[str]) -> FixedKey:
     if len(secret.encode()) < needed:
         raise ValueError(f"the secret is too short: {max(algorithms)} requires at least {needed} bytes")
     try:
-        jwt.get_algorithm_by_name(algorithms[0]).prepare_key(secret)
+        jwt.Key.load(secret, algorithms[0])
     except jwt.InvalidKeyError:
         raise ValueError("the secret is a key in PEM or SSH form: configure it as a public key") from None
     return FixedKey(secret, algorithms)

@@ -29,7 +29,7 @@ class _TokenHandler(BaseHTTPRequestHandler):
         credentials = base64.b64decode(self.headers["Authorization"].split()[1]).decode()
         is_valid = credentials == f"{CLIENT_ID}:{CLIENT_SECRET}" and b"grant_type=client_credentials" in form
         claims = {"sub": ADMIN, "aud": AUDIENCE, "iat": int(time.time()), "exp": int(time.time()) + 3_600}
-        token = jwt.encode(claims, self.server.key, "RS256", {"kid": "1"})
+        token = jwt.encode(claims, jwt.Key.load(self.server.key, "RS256"), headers={"kid": "1"})
         body = json.dumps({"access_token": token} if is_valid else {"error": "invalid_client"}).encode()
         self.send_response(200 if is_valid else 401)
         self.send_header("Content-Type", "application/json")

@@ -99,7 +99,7 @@ async def scram(
 
 
 async def test_each_client_is_accepted_by_its_provider(chain: Chain, fleet: Issued) -> None:
-    token = jwt.encode({"sub": "tim", "exp": int(time.time()) + 60}, SECRET).encode()
+    token = jwt.encode({"sub": "tim", "exp": int(time.time()) + 60}, jwt.Key.load(SECRET, "HS256")).encode()
     sensor = fleet.issue("sensor-1").chain
     assert await who(chain, ConnectAttempt("c", certificates=sensor)) == "x509:fleet"
     assert await who(chain, ConnectAttempt("c", "tim", token)) == "jwt:tim"

@@ -118,7 +118,7 @@ async def test_every_provider_can_be_configured(given: pytest.MonkeyPatch, tmp_p
 async def test_secrets_come_from_the_environment_or_a_file(given: pytest.MonkeyPatch, tmp_path: Path) -> None:
     file = tmp_path / "secret"
     file.write_text(f"{SECRET}\n")
-    token = jwt.encode({"exp": int(time.time()) + 60}, SECRET).encode()
+    token = jwt.encode({"exp": int(time.time()) + 60}, jwt.Key.load(SECRET, "HS256")).encode()
     for name, value in (("JWT_SECRET", SECRET), ("JWT_SECRET_FILE", str(file))):
         with given.context() as one:
             configure(one, PROVIDERS="jwt", **{name: value})

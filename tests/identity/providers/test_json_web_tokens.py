@@ -150,7 +150,7 @@ async def test_valid_times_issuer_and_audience_are_accepted(
     claims: dict[str, Any], requirements: dict[str, Any]
 ) -> None:
     said = {name: value for name, value in {"exp": LATER, **from_now(claims)}.items() if value is not None}
-    assert isinstance(await judge(jwt.encode(said, SECRET), **requirements), Success)
+    assert isinstance(await judge(jwt.encode(said, jwt.Key.load(SECRET, "HS256")), **requirements), Success)
 
 
 @pytest.mark.parametrize(

@@ -48,7 +48,7 @@ async def judge(
 def signed(
     key: Any = SECRET, algorithm: str = "HS256", headers: dict[str, Any] | None = None, **claims: Any
 ) -> str:
-    return jwt.encode({"exp": LATER, **claims}, key, algorithm=algorithm, headers=headers)
+    return jwt.encode({"exp": LATER, **claims}, jwt.Key.load(key, algorithm), headers=headers)
 
 
 def part(value: Any) -> str:
