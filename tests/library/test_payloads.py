@@ -122,6 +122,7 @@ def test_a_bad_field_spares_the_others_at_any_depth(spark):
     assert read(spark, deep, schema, "data", "errors.field") == deep
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize(
     ("schema", "expected"),
     [
@@ -314,6 +315,7 @@ def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
         assert data[-3:] == (parsed.get("a"), nested, parsed.get("c")), payload
 
 
+@pytest.mark.long
 def test_wide_and_nested_messages_are_plain_and_read_whole(spark):
     payloads = [make(number, CAME_AT)[1] for make in (lorawan_uplink, opc_ua_message) for number in range(6)]
     given = records(spark, *({"value": one} for one in [*payloads, b'{"FCNT":2}', b'{"fCnt":-1}']))

@@ -33,6 +33,7 @@ def test_changes_are_typed_in_a_batch_and_a_stream(spark, broker, cluster, tmp_p
         assert found == [asdict(one) | {"time": AT} for one in changes]
 
 
+@pytest.mark.long
 def test_who_is_online_needs_nothing_of_the_log(spark, broker, cluster):
     topic = broker.topics.sessions
     broker.create(*(one for one in broker.topics.shared() if one.name == topic))

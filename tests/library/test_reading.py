@@ -54,6 +54,7 @@ def test_every_column_is_decoded(spark, broker, cluster):
     assert (row.user_properties, row.message_expiry, row.event_time) == ([("k", "v")], 60, row.timestamp)
 
 
+@pytest.mark.long
 def test_one_wrong_clock_does_not_silence_a_windowed_stream(spark, broker, cluster, tmp_path):
     readings = mqtt.read_stream(
         spark, "s/+device", schema="time timestamp, celsius double", event_time="data.time", **cluster

@@ -62,6 +62,7 @@ def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
     assert "sluicemq users add NAME" in told
 
 
+@pytest.mark.long
 def test_an_invalid_listen_address_is_rejected(environment: dict[str, str]) -> None:
     command = [sys.executable, "-m", "admin", "admin", "--listen", "here"]
     ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)

@@ -203,6 +203,7 @@ def test_keyboard_navigation(visit: Visit) -> None:
     expect(visitor.row("by-keyboard")).to_be_visible()
 
 
+@pytest.mark.long
 def test_the_theme_persists(visit: Visit) -> None:
     visitor = visit(UserRole.VIEWER)
     page = visitor.page
@@ -246,6 +247,7 @@ def test_a_name_with_a_slash_through_filters_import_and_removal(visit, console):
     expect(visitor.row("hall/1")).to_be_hidden()
 
 
+@pytest.mark.long
 def test_rules_of_all_kinds_are_shown_and_edited_without_markers(visit, console):
     stored = StoredCredentials(console.database)
     rules = Rules(("(?filter)a/#", "b/.*", "(?deny)a/secret"), ())

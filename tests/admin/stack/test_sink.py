@@ -89,6 +89,7 @@ def test_store_and_sinks_restart_after_a_kill(tmp_path: Path) -> None:
             wait_for(lambda: statistics.nodes() == ["gw1"])
 
 
+@pytest.mark.long_repeats
 @pytest.mark.parametrize("url", ["mongodb://there", "redis://127.0.0.1:1"])
 @pytest.mark.parametrize("option", ["store", "message_store", "statistics_store"])
 def test_an_unusable_store_is_rejected_before_startup(tmp_path: Path, option: str, url: str) -> None:

@@ -102,6 +102,7 @@ def test_an_interrupted_demo_deletes_its_own_topics_only(kafka):
         wait_until(lambda: administration.admin.names(prefix) == [f"{prefix}x.a"])
 
 
+@pytest.mark.long_repeats
 @pytest.mark.integration
 @pytest.mark.parametrize(
     ("folders", "flag", "expected"),

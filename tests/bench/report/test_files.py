@@ -16,6 +16,7 @@ pytestmark = pytest.mark.integration
 SAMPLES = [Sample(100 + tick / 100, 0.002 + (tick % 100) / 1e5) for tick in range(1_000)]
 
 
+@pytest.mark.long
 def test_json_markdown_and_plots_are_written(tmp_path: Path) -> None:
     latencies = [sample.latency for sample in SAMPLES]
     result = Result(

@@ -182,7 +182,7 @@ def test_a_lookup_enriches(
     assert ("user-property:a", b"b") in [tuple(one) for one in found[0].headers]
 
 
-@pytest.mark.integration
+@pytest.mark.long
 def test_a_failed_cast_in_a_function_does_not_fail_the_query(
     spark: SparkSession, tmp_path: Path, here: str
 ) -> None:
@@ -195,7 +195,7 @@ def test_a_failed_cast_in_a_function_does_not_fail_the_query(
     ]
 
 
-@pytest.mark.integration
+@pytest.mark.long
 def test_probes_and_system_topics_bypass_hooks(spark: SparkSession, tmp_path: Path) -> None:
     text = sql("SELECT 'x' AS topic FROM messages WHERE false") + rule(
         "SELECT 'y' AS topic, payload FROM messages"

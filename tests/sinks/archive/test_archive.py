@@ -258,6 +258,7 @@ def test_an_unsettled_hour_is_not_compacted(
     assert compact_hours(spark, folder, commits, late) > 0
 
 
+@pytest.mark.long
 def test_uncommitted_files_are_deleted(
     spark: SparkSession, publishes: Publishes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
