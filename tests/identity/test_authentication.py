@@ -7,7 +7,6 @@ import threading
 import time
 from collections.abc import AsyncIterator, Iterator
 
-import jwt
 import pytest
 import pytest_asyncio
 from kafka.net.sasl.scram import ScramClient
@@ -26,6 +25,7 @@ from identity.settings import load_settings
 from identity.stored_credentials import StoredCredentials
 from tests.identity.providers.authority import Issued, make_root
 from tests.identity.providers.loopback import Loopback, Reply, http_server
+from tests.identity.providers.tokens import signed
 
 SECRET = "a-secret-of-thirty-two-bytes-or-more"
 
@@ -99,7 +99,7 @@ async def scram(
 
 
 async def test_each_client_is_accepted_by_its_provider(chain: Chain, fleet: Issued) -> None:
-    token = jwt.encode({"sub": "tim", "exp": int(time.time()) + 60}, jwt.Key.load(SECRET, "HS256")).encode()
+    token = signed(SECRET, sub="tim", exp=int(time.time()) + 60).encode()
     sensor = fleet.issue("sensor-1").chain
     assert await who(chain, ConnectAttempt("c", certificates=sensor)) == "x509:fleet"
     assert await who(chain, ConnectAttempt("c", "tim", token)) == "jwt:tim"

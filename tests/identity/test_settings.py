@@ -7,7 +7,6 @@ import re
 import time
 from pathlib import Path
 
-import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
@@ -18,6 +17,7 @@ from identity.chain import Chain
 from identity.credentials import BasicCredentials, ScramCredentials, X509Credentials
 from identity.errors import InvalidError
 from identity.settings import load_settings
+from tests.identity.providers.tokens import signed
 
 SECRET = "a-secret-of-thirty-two-bytes-or-more"
 
@@ -118,7 +118,7 @@ async def test_every_provider_can_be_configured(given: pytest.MonkeyPatch, tmp_p
 async def test_secrets_come_from_the_environment_or_a_file(given: pytest.MonkeyPatch, tmp_path: Path) -> None:
     file = tmp_path / "secret"
     file.write_text(f"{SECRET}\n")
-    token = jwt.encode({"exp": int(time.time()) + 60}, jwt.Key.load(SECRET, "HS256")).encode()
+    token = signed(SECRET, exp=int(time.time()) + 60).encode()
     for name, value in (("JWT_SECRET", SECRET), ("JWT_SECRET_FILE", str(file))):
         with given.context() as one:
             configure(one, PROVIDERS="jwt", **{name: value})
