@@ -11,7 +11,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check lint types audit format test test-integration test-system test-ci test-long test-hosts docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit format test test-integration test-system test-ci test-long test-hosts simulate docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -54,6 +54,9 @@ test-long: $(INSTALLED) $(JARS) ## The tests that do not fit into CI, one at a t
 
 test-hosts: $(INSTALLED) $(JARS) ## Run the deployment files on several test hosts and in containers (needs root)
 	$(BIN)/python -m pytest --suite=hosts --capture=no --verbose $(PYTEST_ARGS)
+
+simulate: $(INSTALLED)-test ## Run the whole cluster in one process, under seeded faults
+	@$(BIN)/python -m tests.simulation $(SIMULATE_ARGS)
 
 docs: $(INSTALLED) ## Regenerate the references
 	$(BIN)/python -m tools.reference
