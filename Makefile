@@ -6,12 +6,14 @@ PYTHON ?=
 WORKERS ?= 3
 # Or `uv pip`, which is faster but ignores pip's configuration.
 PIP ?= $(BIN)/python -m pip --disable-pip-version-check
+# The versions to install. With `CONSTRAINTS=`, a new environment gets the newest that setup.cfg allows.
+CONSTRAINTS ?= deploy/constraints.txt
 INSTALLED := $(VENV)/.installed
 JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check lint types audit format test test-integration test-system test-ci test-long test-hosts simulate docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit constraints format test test-integration test-system test-ci test-long test-hosts simulate docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -32,6 +34,11 @@ types: $(INSTALLED)
 
 audit: $(INSTALLED) ## Check installed packages for known vulnerabilities (needs the network)
 	$(BIN)/pip-audit --local --skip-editable --progress-spinner off
+
+# It does not depend on the installation, which fails while the constraints contradict setup.cfg.
+constraints: | $(BIN)/uv ## Pin what setup.cfg newly needs in deploy/constraints.txt; CONSTRAINTS_ARGS=--upgrade renews all
+	$(BIN)/uv pip compile setup.cfg --all-extras --universal --python-version 3.11 --quiet --no-annotate --no-emit-package pip \
+	  --custom-compile-command 'make constraints' --output-file deploy/constraints.txt $(CONSTRAINTS_ARGS)
 
 format: $(INSTALLED) ## Format the code and apply lint fixes
 	$(BIN)/ruff format
@@ -103,23 +110,26 @@ $(BIN)/python:
 	"$$found" -m admin.stack.java || exit 1; \
 	"$$found" -m venv $(VENV) || { rm -rf $(VENV); echo "This Python cannot create a virtual environment: install its venv module (Debian: apt-get install python3-venv)." >&2; exit 1; }
 
+$(BIN)/uv: | $(BIN)/python
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check $(CONSTRAINTS:%=--constraint %) uv
+
 # Arguments: the extras, and options of pip. Python compiles the few modules that it imports.
 define install
 @echo "Installing sluicemq[$(1)] into $(VENV)"
 @for try in 1 2 3; do \
-  VIRTUAL_ENV=$(VENV) $(PIP) install --no-compile $(2) --editable '.[$(1)]' && exit 0; done; \
+  VIRTUAL_ENV=$(VENV) $(PIP) install --no-compile $(CONSTRAINTS:%=--constraint %) $(2) --editable '.[$(1)]' && exit 0; done; \
 echo "The Python packages could not be installed: check the network or proxy, then try again." >&2; exit 1
 @touch $@
 endef
 
-$(INSTALLED)-test: setup.cfg pyproject.toml | $(BIN)/python
+$(INSTALLED)-test: setup.cfg pyproject.toml $(CONSTRAINTS) | $(BIN)/python
 	$(call install,test,--quiet)
 
 $(INSTALLED): $(INSTALLED)-test
 	$(call install,dev,--quiet)
 
 # Only the named extras, with pip's progress.
-$(INSTALLED)-%: setup.cfg pyproject.toml | $(BIN)/python
+$(INSTALLED)-%: setup.cfg pyproject.toml $(CONSTRAINTS) | $(BIN)/python
 	$(call install,$*)
 
 $(JARS): admin/stack/ivy.xml | $(INSTALLED)-test

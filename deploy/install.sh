@@ -3,7 +3,8 @@
 #   install.sh /opt/sluicemq dist/sluicemq-0.5.0-py3-none-any.whl spark,postgresql
 # FOLDER/bin has the commands. With the extra "spark", FOLDER/spark is a SPARK_HOME with the Kafka connector, and
 # FOLDER/jobs has the job files at paths that do not depend on the Python version. "delta" adds the Delta Lake jars.
-# PYTHON selects the interpreter (default: python3).
+# PYTHON selects the interpreter (default: python3). CONSTRAINTS names the file with the dependencies' versions
+# (default: constraints.txt beside this script); if it is empty, pip takes the newest that the wheel allows.
 set -eu
 
 if [ $# -lt 3 ] || [ $# -gt 4 ] || [ "${4:-delta}" != delta ]; then
@@ -11,9 +12,11 @@ if [ $# -lt 3 ] || [ $# -gt 4 ] || [ "${4:-delta}" != delta ]; then
     exit 2
 fi
 folder=$1 wheel=$2 extras=$3 delta=${4:-}
+constraints=${CONSTRAINTS-$(dirname "$0")/constraints.txt}
 
 "${PYTHON:-python3}" -Im venv "$folder"
-"$folder/bin/pip" install --no-cache-dir --disable-pip-version-check "${wheel}[${extras}]"
+"$folder/bin/pip" install --no-cache-dir --disable-pip-version-check \
+    ${constraints:+--constraint "$constraints"} "${wheel}[${extras}]"
 
 case ",$extras," in
     *,spark,*) ;;

@@ -30,7 +30,7 @@ COPY kafkaio/ kafkaio/
 COPY telemetry/ telemetry/
 COPY admin/ admin/
 COPY bench/ bench/
-COPY deploy/install.sh ./
+COPY deploy/install.sh deploy/constraints.txt ./
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
     && sh install.sh /opt/sluicemq /dist/*.whl spark,postgresql ${DELTA:+"${DELTA}"}
 

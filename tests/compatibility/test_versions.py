@@ -67,10 +67,13 @@ def newest_python(folder):
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "resolution", ["lowest-direct", "highest"], ids=["lowest dependencies", "newest Python"]
+    "resolution", ["lowest-direct", "highest"], ids=["lowest dependencies", "newest Python and dependencies"]
 )
 async def test_an_installation(resolution, tmp_path, connect):  # noqa: F811
-    """The wheel's requirements are listed again, because only direct ones are resolved to their lowest version."""
+    """Without deploy/constraints.txt, as a plain `pip install` does.
+
+    The wheel's requirements are listed again, because only direct ones are resolved to their lowest version.
+    """
     python = sys.executable if resolution == "lowest-direct" else newest_python(tmp_path / "python")
     installation, uv = Installation(tmp_path), Path(sys.executable).with_name("uv")
     (requirements := tmp_path / "requirements.txt").write_text(

@@ -89,6 +89,7 @@ def _digest(name):
     files = [
         IMAGES[name],
         DEPLOY / "install.sh",
+        DEPLOY / "constraints.txt",
         _ENTRYPOINT,
         *(wheel.SOURCE / one for one in wheel.DESCRIPTION),
     ]

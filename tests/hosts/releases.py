@@ -25,7 +25,8 @@ def install_current():
     """Install the working tree. The dependencies stay for as long as their description is the same."""
     setup = settings()
     inputs = [setup["options"]["install_requires"], *setup["options.extras_require"].values()]
-    inputs += [DESCRIPTION.read_text(), (SOURCE / "deploy/install.sh").read_text()]
+    files = [DESCRIPTION, SOURCE / "deploy/install.sh", SOURCE / "deploy/constraints.txt"]
+    inputs += [file.read_text() for file in files]
     key = hashlib.sha256("".join(inputs).encode()).hexdigest()
     with tempfile.TemporaryDirectory() as folder:
         wheel = build_wheel(Path(folder))

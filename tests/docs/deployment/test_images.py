@@ -42,7 +42,7 @@ def test_image_copies_the_wheel_sources(name: str) -> None:
         if instruction == "COPY" and "--from" not in rest
         for source in rest.split()[:-1]
     }
-    assert copied == {*wheel.packages(), *wheel.DESCRIPTION, "deploy/install.sh"}
+    assert copied == {*wheel.packages(), *wheel.DESCRIPTION, "deploy/install.sh", "deploy/constraints.txt"}
     assert all((ROOT / source).exists() for source in copied)
 
 

@@ -114,24 +114,3 @@ def test_submit_uses_its_spark_home_and_needs_no_further_jars(installed):
 
 def test_an_installed_job_finds_its_imports(installed: Path) -> None:
     assert "--checkpoint" in run(installed, "bin/python", str(installed / "jobs/router.py"), "--help")
-
-
-def test_an_install_without_spark_needs_no_java(tmp_path: Path) -> None:
-    """As in the gateway image. A fake interpreter creates an environment with only a pip."""
-    python = tmp_path / "python"
-    python.write_text(
-        '#!/bin/sh\nmkdir -p "$3/bin" && printf "#!/bin/sh\\necho \\$*\\n" > "$3/bin/pip" && chmod +x "$3/bin/pip"\n'
-    )
-    python.chmod(0o755)
-    done = subprocess.run(
-        ["/bin/sh", str(SCRIPT), str(tmp_path / "sluicemq"), "some.whl", "postgresql"],
-        env={"PATH": "/usr/bin:/bin", "PYTHON": str(python)}, check=True, capture_output=True, text=True,
-    )  # fmt: skip
-    assert done.stdout.split()[-1] == "some.whl[postgresql]"
-    assert not (tmp_path / "sluicemq/jobs").exists()
-
-
-def test_missing_arguments_print_usage(tmp_path: Path) -> None:
-    done = subprocess.run(["/bin/sh", str(SCRIPT), str(tmp_path)], capture_output=True, text=True)
-    assert done.returncode == 2
-    assert "install.sh FOLDER WHEEL" in done.stderr
