@@ -14,7 +14,7 @@ from sluicemq.formats import headers as h
 
 Row = dict[str, Any]
 PARTITION = 3
-_SCHEMA = pa.schema(
+SCHEMA = pa.schema(
     [
         ("partition", pa.int32()),
         ("offset", pa.int64()),
@@ -49,7 +49,7 @@ def row(offset: int, key: bytes | None, value: bytes | None, headers: h.Headers 
 
 def arrow(rows: list[Row], cut: int) -> Iterator[pa.RecordBatch]:
     """Rows as Spark hands them over: in batches of at most `cut`, which may be slices of a larger one."""
-    whole = pa.RecordBatch.from_pylist(rows, schema=_SCHEMA)
+    whole = pa.RecordBatch.from_pylist(rows, schema=SCHEMA)
     yield whole.slice(0, 0)
     for begin in range(0, len(rows), cut):
         yield whole.slice(begin, cut)

@@ -1,0 +1,139 @@
+"""The router job as a plain loop: generations that overlap, the real drain barrier, and a position in Kafka."""
+
+from __future__ import annotations
+
+import threading
+import time
+from contextlib import closing, suppress
+
+from contracts import subscription_record, typed_json
+from contracts.kafka_topics import KafkaTopics
+from contracts.router_record import CLAIMS, KEY, POSITIONS, PositionRecord
+from kafkaio import KafkaException, TopicPartition
+from kafkaio.batches import last_per_key, poll_batch
+from kafkaio.clients import new_consumer, new_producer
+from kafkaio.drain_barrier import DrainBarrier
+from kafkaio.driver_writer import Record, driver_writer
+from kafkaio.format_watch import FormatWatch
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.recipient_lists import RecipientLists
+from sluicemq.formats.errors import RecordError
+from tests.simulation.kafka.broker import broker
+from tests.simulation.machine.scheduler import scheduler
+from tests.simulation.routes import Plan, StaleTableError, Table, routes_in
+
+_PLANNING = (0.2, 1.5)
+"""Seconds from reading a table until its query writes."""
+_OVERLAP = (0.0, 1.5)
+_PROOF_SECONDS = 10.0
+_CONSUMER = {"queued.min.messages": 1_000}
+_PRODUCER = {
+    "enable.idempotence": False,
+    "message.max.bytes": 64 << 20,
+    "queue.buffering.max.kbytes": 1 << 22,
+}
+
+
+class Generation:
+    """One query, which routes from some offsets on until it is stopped or meets a fence."""
+
+    def __init__(self, kafka, plan, offsets):
+        self.plan, self.ended = plan, threading.Event()
+        threading.Thread(target=self._run, args=(kafka, offsets), name="generation").start()
+
+    def _run(self, kafka, offsets):
+        time.sleep(scheduler.random.uniform(*_PLANNING))
+        producer, source = new_producer(kafka, _PRODUCER), self.plan.topics.publishes
+        with closing(new_consumer(kafka, _CONSUMER)) as consumer, suppress(StaleTableError):
+            consumer.assign([TopicPartition(source, number, offset) for number, offset in offsets.items()])
+            while not self.ended.is_set():
+                batch = poll_batch(consumer, 500, 1.0)
+                for record in batch.records if batch and not self.ended.is_set() else ():
+                    self._write(producer, record)
+                producer.poll(0)
+        producer.purge()
+        self.ended.set()
+
+    def _write(self, producer, record):
+        place = record.partition(), record.offset()
+        for routed in self.plan.route(*place, record.key(), record.value(), record.headers()):
+            if routed.topic in broker.topics:  # The real router sets a missing topic aside.
+                producer.produce(routed.topic, routed.value, routed.key, headers=routed.headers)
+
+
+class Router:
+    """The driver. Several may run at once, as during a takeover."""
+
+    def __init__(self, kafka, rollover_seconds):
+        self._kafka, self._topics, self._rollover_seconds = kafka, KafkaTopics(), rollover_seconds
+        self._offsets, self._ranges = Offsets(kafka, committed=False), RangeReader(kafka)
+        self._format = FormatWatch(kafka, self._topics)
+        self._subscriptions, self._read_to = {}, {}
+        self._current = None
+
+    def run(self, ready):
+        self._format.start()
+        while True:
+            with suppress(KafkaException):
+                self._current = self._start(self._stored_position())
+                ready()
+                while not self._current.ended.wait(self._rollover_seconds):
+                    with suppress(KafkaException):
+                        self._roll_over()
+            time.sleep(1.0)
+
+    def _roll_over(self):
+        current = self._current
+        with closing(DrainBarrier(self._kafka, self._topics, current.ended.is_set)) as barrier:
+            proven = barrier.passed(current.plan.generation, _PROOF_SECONDS)
+        if proven is None:
+            return
+        offsets, versions = (
+            {str(number): at for number, at in proven.items()},
+            tuple(current.plan.table.versions),
+        )
+        position = PositionRecord(current.plan.generation, offsets, table_versions=versions)
+        self._append(POSITIONS, typed_json.dump(position))
+        if tuple(self._offsets.ends(self._topics.subscriptions).values()) != versions:
+            self._current = self._start(proven)
+            time.sleep(_PLANNING[0] + scheduler.random.uniform(*_OVERLAP))
+            current.ended.set()
+
+    def _start(self, offsets):
+        number = self._append(CLAIMS, b"") + 1
+        fences_from = self._offsets.ends(self._topics.publishes)  # before the table, or it could miss a fence
+        plan = Plan(self._read_table(), self._topics, number, fences_from)
+        return Generation(self._kafka, plan, offsets or dict.fromkeys(fences_from, 0))
+
+    def _read_table(self):
+        topic, routes = self._topics.subscriptions, []
+        lists = RecipientLists(self._offsets.partition_count(self._topics.persisted), self._format.sharing)
+        ends = self._offsets.ends(topic)
+        for number, end in ends.items():
+            subscriptions = self._subscriptions.setdefault(number, {})
+            for record in last_per_key(
+                self._ranges.batches(topic, number, self._read_to.get(number, 0), end)
+            ):
+                subscriptions.pop(record.key(), None)
+                with suppress(RecordError):
+                    if record.value() is not None:
+                        subscriptions[record.key()] = subscription_record.decode(record.key(), record.value())
+            self._read_to[number] = end
+            routes += routes_in(subscriptions.values(), lists)
+        return Table(routes, list(ends.values()))
+
+    def _stored_position(self):
+        end = self._offsets.end(self._topics.router, POSITIONS)
+        last = self._ranges.first(self._topics.router, POSITIONS, max(end - 1, 0), end)
+        return None if last is None else position_in(last.value())
+
+    def _append(self, partition, value):
+        [offset] = driver_writer(self._kafka).write([Record(self._topics.router, partition, KEY, value)])
+        return offset
+
+
+def position_in(value):
+    """By source partition, the offset before which everything is routed."""
+    position = typed_json.load(PositionRecord, value, "the position")
+    return {int(number): offset for number, offset in position.offsets.items()}

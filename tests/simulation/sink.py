@@ -1,0 +1,58 @@
+"""The session sink without Spark: it reads the persisted log, and passes it to the sink's own folding."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+
+import pyarrow as pa
+
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import KafkaException
+from kafkaio.format_watch import FormatWatch
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from sinks.persisted.folding import FoldTask, fold_partitions
+from sinks.persisted.store import StoreSettings
+from stores import Limits
+from tests.simulation import store
+from tests.sinks.persisted.rows import SCHEMA
+
+
+class Sink:
+    def __init__(self, kafka, limit, interval):
+        """`limit` is in messages for each queue, and `interval` in seconds."""
+        topics, self._interval = KafkaTopics(), interval
+        self._topic, self._settings = (
+            topics.persisted,
+            StoreSettings(store.URL, limits=Limits(messages=limit)),
+        )
+        self._offsets, self._ranges = Offsets(kafka), RangeReader(kafka)
+        self._format = FormatWatch(kafka, topics)
+        self._positions = {}
+
+    def run(self, ready):
+        self._format.start()
+        ready()
+        while True:
+            time.sleep(self._interval)
+            with suppress(KafkaException):
+                for partition, end in self._offsets.ends(self._topic).items():
+                    self._store(partition, end)
+
+    def _store(self, partition, end):
+        """After a failure the position stays, and the next batch tries again."""
+        records = list(self._ranges.records(self._topic, partition, self._positions.get(partition) or 0, end))
+        if records:
+            task = FoldTask(self._settings, self._positions, sharing=self._format.sharing())
+            [outcome] = fold_partitions(iter([_as_rows(records)]), task)
+            self._positions[partition] = outcome["next_offset"][0].as_py()
+
+
+def _as_rows(records):
+    columns = zip(
+        *((row.partition(), row.offset(), row.key(), row.value(), row.headers()) for row in records),
+        strict=True,
+    )
+    arrays = [pa.array(column, field.type) for column, field in zip(columns, SCHEMA, strict=True)]
+    return pa.RecordBatch.from_arrays(arrays, schema=SCHEMA)

@@ -1,0 +1,77 @@
+"""The real SQL session store, on one SQLite database in memory. Its calls take time, and it can be away."""
+
+from __future__ import annotations
+
+import functools
+
+from sqlalchemy import StaticPool, make_url
+
+import stores.sql
+from stores import StoreUnavailableError, sql_engine
+from stores.tables import METADATA
+from tests.simulation.machine.scheduler import Waiters, scheduler
+
+URL = "sqlite:///simulated.db"
+_READ_TIMEOUT = 30.0
+"""That of a database server's client."""
+
+
+class Server:
+    """What is between the nodes and the database."""
+
+    def __init__(self):
+        self.engine = None
+        self.seconds_per_call = 0.002
+        self.is_down = self.is_frozen = False
+        self._waiters = Waiters()
+
+    def recover(self):
+        self.is_down = self.is_frozen = False
+        self._waiters.notify_all()
+
+    def cross(self):
+        """Wait as a request or its answer does. So a write that fails may have been applied."""
+        scheduler.work(self.seconds_per_call * scheduler.random.random())
+        if not self._waiters.wait_for(lambda: not self.is_frozen, _READ_TIMEOUT):
+            raise StoreUnavailableError(URL, "timed out")
+        if self.is_down:
+            raise StoreUnavailableError(URL, "connection refused")
+
+
+server = Server()
+
+
+def _remote(call):
+    @functools.wraps(call)
+    def remote(*arguments, **options):
+        server.cross()
+        result = call(*arguments, **options)
+        server.cross()
+        return result
+
+    return remote
+
+
+class RemoteStore(stores.sql.SqlStore):
+    """A call never waits in its middle, so all stores can share one connection."""
+
+    def close(self):
+        """The database lives in that connection."""
+
+
+LocalStore = stores.sql.SqlStore
+for _name in ("partition_position", "write", "release", "sweep", "backlogs", "page", "overflows", "waiting"):
+    setattr(RemoteStore, _name, _remote(getattr(LocalStore, _name)))
+
+
+def inspect():
+    """The store for an observer: it always answers, at once."""
+    return LocalStore(server.engine.execution_options(), URL)
+
+
+def install():
+    """Every SQL store URL leads to this database from now on."""
+    server.engine = sql_engine.sqlite(make_url("sqlite://"), "OFF", poolclass=StaticPool)
+    METADATA.create_all(server.engine)
+    sql_engine.create = lambda *_: server.engine.execution_options()
+    stores.sql.SqlStore = RemoteStore
