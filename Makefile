@@ -45,7 +45,7 @@ format: $(INSTALLED) ## Format the code and apply lint fixes
 	$(BIN)/ruff check --fix
 
 test: $(INSTALLED)-test $(JARS) ## Before each commit: unit and property tests, and each main feature on a real stack
-	$(BIN)/python -m pytest --quiet -n $(WORKERS) --suite=quick $(PYTEST_ARGS)
+	$(BIN)/python -m pytest --quiet -n $(WORKERS) --suite=quick --hypothesis-profile=quick $(PYTEST_ARGS)
 
 test-integration: $(INSTALLED) $(JARS) ## Every feature on real servers, and with other clients
 	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration $(PYTEST_ARGS)

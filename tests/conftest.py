@@ -20,8 +20,10 @@ from kafkaio import shared_clients
 from kafkaio.clients import new_admin
 from tests import jvm_names
 from tests.conformance.collection import ALL_TESTS
+from tests.cpu_times import CpuTimes
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.roles import edge_count, placements_of
+from tests.seeds import FULL_EXAMPLES
 from tests.sharing import GroupScheduling, ends_named_group, in_start_order
 from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
 from tools.browser import chromium, running_chromium
@@ -29,9 +31,14 @@ from tools.browser import chromium, running_chromium
 # No deadlines: they would measure the machine's load. Every run tries the same examples, unless
 # --hypothesis-profile=explore asks for random ones.
 settings.register_profile(
-    "explore", derandomize=False, deadline=None, suppress_health_check=[HealthCheck.too_slow]
+    "explore",
+    max_examples=FULL_EXAMPLES,
+    derandomize=False,
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
 )
 settings.register_profile("seeded", settings.get_profile("explore"), derandomize=True)
+settings.register_profile("quick", settings.get_profile("seeded"), max_examples=FULL_EXAMPLES // 10)
 settings.load_profile("seeded")
 
 # Tests start many short-lived JVMs.
@@ -139,6 +146,7 @@ def _without_leftover_clients():
 def pytest_addoption(parser):
     parser.addoption("--all-roles", action="store_true", help="run live tests on every pair of gateway roles")
     parser.addoption("--suite", action="append", choices=SUITES, help="run only this suite; repeatable")
+    parser.addoption("--cpu-times", type=int, metavar="N", help="list the N tests that take the most CPU")
     parser.addoption(
         "--keep-hosts", action="store_true", help="reuse running test hosts, and leave them running"
     )
@@ -146,6 +154,8 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "roles(*placements): what `gw1` and `gw2` are; see tests/roles.py")
+    if count := config.getoption("--cpu-times"):
+        config.pluginmanager.register(CpuTimes(count))
 
 
 def pytest_generate_tests(metafunc):

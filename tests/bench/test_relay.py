@@ -64,6 +64,7 @@ def test_a_client_resends_what_a_cut_discarded(relay, send):
     assert relay.bytes_up > up + 20_000
 
 
+@pytest.mark.integration
 def test_a_refusing_relay_resets_new_connections_too(relay, send):
     with relay.refusing():
         with pytest.raises(ConnectionResetError), connect(relay) as client:

@@ -2,6 +2,7 @@
 
 import time
 
+import pytest
 from confluent_kafka import Producer
 
 from bench.rollovers import RolloverWatch
@@ -9,6 +10,7 @@ from contracts.kafka_topics import KafkaTopics
 from routing.supervision.router_log import RouterLog
 
 
+@pytest.mark.integration
 def test_each_claim_is_a_rollover(mock_kafka):
     topics = KafkaTopics("rolloverwatch")
     Producer({"bootstrap.servers": mock_kafka}).list_topics(topics.router, timeout=60)  # creates it

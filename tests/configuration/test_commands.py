@@ -165,6 +165,7 @@ def test_a_stacks_edges_need_a_coordinator(sluicemq, tmp_path, monkeypatch):
     assert "Edges need a coordinator" in rejection
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "key",
     [
@@ -198,6 +199,7 @@ def test_show_accepts_files_that_exist_or_are_created_later(sluicemq, toml, tmp_
     assert not sluicemq("config", "show", "--config", toml(text)).err
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("text", "error"),
     [
@@ -255,6 +257,7 @@ def test_an_empty_tbmq_variable_is_unset(sluicemq, gateways, toml, monkeypatch):
     assert gateways[0].topic_prefix == "tbmq"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "remedy"),
     [

@@ -81,6 +81,7 @@ def test_errors(toml, capsys, text, error):
     assert error in capsys.readouterr().err
 
 
+@pytest.mark.integration
 def test_no_valid_flag_in_the_file_stops_another_component(toml, capsys):
     tables = table_flags(typer.Context(typer.main.get_command(app)))
     jobs = {"router": router, "sink": sink, "sinks": several, "archive": archive, "messages": messages}

@@ -31,6 +31,7 @@ def sluicemq(tmp_path, monkeypatch, capsys):
     return Command(tmp_path, monkeypatch, capsys)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("values", [(URL, None), (None, URL), (URL, ""), ("", URL), (URL, URL)])
 def test_either_variable_overrides_the_file(sluicemq, monkeypatch, toml, values):
     monkeypatch.setenv("SLUICEMQ_CONFIG", str(toml('store = "redis://file"')))

@@ -18,6 +18,7 @@ def check(monkeypatch):
     return found
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "meant"),
     [
@@ -48,6 +49,7 @@ def test_a_misspelt_security_variable_is_fatal(check, name, meant):
     assert check(name) == [(meant, True)]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["SLUICEMQ_AUTH_PROVIDERS", "SLUICEMQ_DATABASE", "LISTENER_SSL_ENABLED"])
 def test_any_missing_character_is_caught(check, name):
     for at in range(len(name)):
@@ -100,6 +102,7 @@ def test_kubernetes_service_links_are_ignored(monkeypatch, service):
     assert load_settings(["basic"]).basic is not None
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("text", "meant", "is_fatal"),
     [

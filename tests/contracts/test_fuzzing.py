@@ -33,6 +33,7 @@ from sluicemq import formats
 from sluicemq.formats import headers
 from sluicemq.formats.errors import RecordError
 from tests.contracts.test_session_event import ANSWERS, EVENTS
+from tests.seeds import examples
 
 MODULES = [
     importlib.import_module(f"{package.__name__}.{one.name}")
@@ -199,7 +200,7 @@ def parameters_of(decode: Callable[..., Any]) -> dict[str, str]:
 def test_a_decoder_succeeds_or_raises_record_error(decode: Callable[..., Any]) -> None:
     parameters = {name: BY_ANNOTATION[kind] for name, kind in parameters_of(decode).items()}
 
-    @settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
+    @settings(max_examples=examples(150), deadline=None, suppress_health_check=list(HealthCheck))
     @given(st.fixed_dictionaries(parameters))
     def check(arguments: dict[str, Any]) -> None:
         with suppress(RecordError):
@@ -236,6 +237,7 @@ def shapes(monster: bytes) -> dict[str, list[tuple[str, bytes]]]:
     }  # fmt: skip
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("decode", DECODERS.values(), ids=DECODERS)
 @pytest.mark.parametrize("shape", shapes(b""))
 @pytest.mark.parametrize("monster", MONSTERS, ids=lambda monster: repr(monster[:9]))

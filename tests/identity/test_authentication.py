@@ -98,6 +98,7 @@ async def scram(
     return end
 
 
+@pytest.mark.integration
 async def test_each_client_is_accepted_by_its_provider(chain: Chain, fleet: Issued) -> None:
     token = signed(SECRET, sub="tim", exp=int(time.time()) + 60).encode()
     sensor = fleet.issue("sensor-1").chain
@@ -167,6 +168,7 @@ async def test_a_user_name_absent_from_credentials_is_not_verified(chain: Chain)
     assert answer.username is None
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("username", ["\u2168", "a\u00adb", "\x07"])
 def test_a_scram_name_is_stored_as_clients_send_it(stored: StoredCredentials, username: str) -> None:
     with pytest.raises(InvalidError, match="SCRAM"):

@@ -17,6 +17,8 @@ from identity.database import Database, Group
 from identity.stored_credentials import StoredCredentials
 from tests.stores.servers import POSTGRESQL, StoreServer, postgres_programs
 
+pytestmark = pytest.mark.integration
+
 COPIED = 40
 """Credentials that are surely in the copy; others are written while it is made."""
 

@@ -75,6 +75,7 @@ def test_success(stored: StoredCredentials) -> None:
     )
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("client_id", "username", "password", "expected"),
     [

@@ -29,6 +29,7 @@ def repository(database):
     return stored
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("marker", ["(?deny)", "(?filter)", ""])
 @pytest.mark.parametrize(
     ("written", "right"),
@@ -56,6 +57,7 @@ def test_a_foreign_placeholder_is_rejected_with_the_right_spelling(repository, m
     assert [one.rules for one in repository.list()] == [NO_RULES]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "rule",
     [

@@ -46,6 +46,7 @@ def calls(monkeypatch):
     return made
 
 
+@pytest.mark.integration
 async def test_the_records_of_one_loop_iteration_share_a_request(brokers, monkeypatch):
     monkeypatch.setattr("kafkaio.appender._LINGER_MS", 600_000, raising=False)  # outlasts a busy machine
     batches = []
@@ -66,6 +67,7 @@ async def test_the_records_of_one_loop_iteration_share_a_request(brokers, monkey
     appender.close(0)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("records", [3, 1_000])
 async def test_only_new_records_make_the_loop_wait(brokers, calls, monkeypatch, records):
     monkeypatch.setitem(clients._PRODUCER, "queue.buffering.max.messages", 2)  # the others are retried
@@ -78,6 +80,7 @@ async def test_only_new_records_make_the_loop_wait(brokers, calls, monkeypatch, 
     appender.close(0)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("records", [20, 2_500])
 async def test_on_a_long_link_records_wait_outside_a_producer_that_cannot_send_them(brokers, records):
     """Inside it, they would make its thread spin."""
@@ -110,6 +113,7 @@ async def test_records_keep_their_order_through_a_full_queue(brokers, monkeypatc
     assert room.is_set()
 
 
+@pytest.mark.integration
 async def test_an_oversize_record_is_reported_and_blocks_no_other(brokers):
     appender = Appender(brokers.bootstrap)
     error, offset = await asyncio.gather(
@@ -132,6 +136,7 @@ async def test_a_fatal_error_is_not_reported_as_the_rejection_of_records(brokers
     assert not any(report.done() for report in reports)
 
 
+@pytest.mark.integration
 async def test_a_callback_that_raises_on_a_rejection_is_fatal(brokers):
     fatal = asyncio.get_running_loop().create_future()
     Appender(brokers.bootstrap, fatal.set_result).enqueue("t", bytes(3 << 20), b"k", [], lambda *_: 1 / 0)
@@ -152,6 +157,7 @@ async def test_connection_errors_do_not_end_a_stall():
         appender.close(0)
 
 
+@pytest.mark.integration
 async def test_a_producer_that_alone_reaches_no_broker_is_fatal(brokers, monkeypatch):
     monkeypatch.setattr("kafkaio.connection_watch.CONNECT_ROUND_TRIPS", 0)  # a busy machine extends no limit
     for name in ("_QUIET", "_RECHECK", "_CONNECT"):

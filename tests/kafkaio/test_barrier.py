@@ -4,12 +4,15 @@ import asyncio
 from contextlib import closing
 from types import SimpleNamespace
 
+import pytest
+
 from kafkaio import KafkaError
 from kafkaio.barrier import LogBarrier
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.live.peers import eventually, within
 
 
+@pytest.mark.integration
 async def test_a_barrier_outlasts_an_outage_and_logs_each_cause_once(monkeypatch, caplog):
     monkeypatch.setattr("kafkaio.end_offsets._WARN_AFTER", 0.0)
     released = asyncio.Queue()

@@ -142,6 +142,7 @@ def test_timeouts_are_one_line_per_broker(lines):
     assert lines() == ["Requests to Kafka at k1:9092 timed out; retrying"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("api_key", "code", "level"),
     [

@@ -27,6 +27,7 @@ def brokers(monkeypatch):
         yield cluster
 
 
+@pytest.mark.integration
 def test_a_topic_is_unavailable_while_it_has_no_leader(brokers):
     cache = TopicCache(brokers.bootstrap)
     destinations = Destinations(brokers.bootstrap, cache)
@@ -37,6 +38,7 @@ def test_a_topic_is_unavailable_while_it_has_no_leader(brokers):
     assert destinations.unavailable(TOPICS) == set()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("failure", "expected"), [(None, set()), (KafkaNotReadyError("denied"), {"bad"})])
 def test_a_deleted_topic_is_recreated_if_possible(brokers, monkeypatch, failure, expected):
     create = Mock(side_effect=failure)
@@ -73,6 +75,7 @@ def leaderless(brokers):
     return Destinations(brokers.bootstrap, cache)
 
 
+@pytest.mark.integration
 def test_an_unanswered_lookup_does_not_make_a_topic_available_again(brokers, leaderless, monkeypatch):
     monkeypatch.setattr(module, "_TRUSTED", 0.0)
     assert leaderless.unavailable(TOPICS) == {"bad"}
@@ -82,6 +85,7 @@ def test_an_unanswered_lookup_does_not_make_a_topic_available_again(brokers, lea
     assert lookup.called
 
 
+@pytest.mark.integration
 def test_a_slow_lookup_confirms_that_a_topic_has_no_leader(brokers, leaderless, monkeypatch):
     clients = shared_clients(brokers.bootstrap)
     listing = clients.topics(None, 60)

@@ -18,6 +18,8 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka.timeouts import RoundTrip
 
+pytestmark = pytest.mark.integration
+
 GENERATION = 3
 
 

@@ -23,6 +23,7 @@ def test_a_client_that_waits_for_a_dead_controller_is_replaced(monkeypatch):
     assert [metadata.topic_id("t"), metadata.topic_id("t")] == ["a_b-c"] * 2
 
 
+@pytest.mark.integration
 def test_a_partition_without_a_leader_has_no_replica_in_sync():
     with closing(MockCluster()) as cluster:
         cluster.create("healthy", 2)

@@ -23,6 +23,7 @@ def brokers(monkeypatch):
         yield cluster
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("prefix", ["tbmq", "mine"])
 def test_nothing_is_created_before_the_shared_topics(brokers, prefix):
     with pytest.raises(KafkaNotReadyError, match=f"no topic {prefix}.msg.all") as raised:
@@ -32,6 +33,7 @@ def test_nothing_is_created_before_the_shared_topics(brokers, prefix):
     assert (action, parsed["kafka"], parsed["topic_prefix"]) == ("create", brokers.bootstrap, prefix)
 
 
+@pytest.mark.integration
 def test_a_forbidden_topic_is_not_reported_as_missing(brokers):
     brokers.create("t")
     brokers.fail_topic("t", KafkaError.TOPIC_AUTHORIZATION_FAILED)
@@ -39,6 +41,7 @@ def test_a_forbidden_topic_is_not_reported_as_missing(brokers):
         partition_count(brokers.bootstrap, "t")
 
 
+@pytest.mark.integration
 def test_existing_topics_need_only_one_responsive_broker(brokers):
     brokers.create("p.t", 2)
     brokers.freeze(1)

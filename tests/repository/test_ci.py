@@ -42,6 +42,7 @@ def test_ci_runs_its_suites_whole_and_unconditionally(pytestconfig):
     script = (pytestconfig.rootpath / ".ci" / "run").read_text()
     assert re.findall(r"^make (test\S*) ", script, re.MULTILINE) == ["test", "test-ci"]
     assert not re.search(r"""["' ](-m|-k|--deselect|--ignore)\b|\bexit\b|\bSECONDS\b""", script)
+    assert re.search(r"^make test .* --hypothesis-profile=seeded", script, re.MULTILINE), "all examples"
 
 
 def test_ci_has_the_required_tests(pytestconfig):

@@ -58,6 +58,7 @@ def test_the_scanner_finds_logged_names() -> None:
     assert {name for _, name in logged(tree)} >= {"payload", "token"}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("room", ROOMS)
 def test_no_payload_password_or_token_is_logged(room: str) -> None:
     found = [

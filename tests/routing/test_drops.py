@@ -16,6 +16,8 @@ from routing.transforms.drops import reported_to
 from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.formats.message_table import PROBE_KEY
 
+pytestmark = pytest.mark.integration
+
 
 def test_a_rules_oversize_records_are_reported(spark):
     rows = [(topic, "k", bytes(size), [], 3, size) for topic in "abc" for size in (1, 20_000)]

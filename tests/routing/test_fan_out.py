@@ -19,6 +19,8 @@ from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
 from tests.routing.rows import publishes, routes
 
+pytestmark = pytest.mark.integration
+
 MIB = 1 << 20
 QOS_1 = ("qos", b"1")
 

@@ -14,6 +14,8 @@ from sluicemq.formats.message_table import PROBE_KEY
 from tests.routing import rows
 from tests.routing.running import running_router
 
+pytestmark = pytest.mark.integration
+
 TOPICS = KafkaTopics("p")
 START = 1 << 40
 HOOKS = """

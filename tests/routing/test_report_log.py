@@ -2,12 +2,15 @@
 
 import queue
 
+import pytest
+
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.clients import new_producer
 from routing import report_log
 from routing.report_log import ReportLog
 
 
+@pytest.mark.integration
 def test_reports_need_their_acls_and_arrive_from_then_on(mock_kafka, unique, monkeypatch):
     topic, denied = KafkaTopics(unique("reports")).of_drops(), ["Write on topic t"]
     producer = new_producer(mock_kafka, {"allow.auto.create.topics": True})

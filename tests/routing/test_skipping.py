@@ -9,6 +9,8 @@ from routing.supervision.generations import Generation
 from routing.supervision.planning import QueryPlan
 from sluicemq.formats.message_table import PROBE_KEY
 
+pytestmark = pytest.mark.integration
+
 
 def test_probes_and_partitions_without_a_proof_stay(spark):
     keys = [b"a", PROBE_KEY.encode(), None]

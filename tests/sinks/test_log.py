@@ -19,6 +19,7 @@ def test_end_offsets(log: Log) -> None:
         log_ends(log.bootstrap, "no-such-topic")
 
 
+@pytest.mark.integration
 def test_unreachable_kafka_is_reported() -> None:
     with pytest.raises(LogUnavailableError, match=r"Kafka at 127\.0\.0\.1:1 is unavailable"):
         log_ends(KafkaConnection("127.0.0.1:1", timeout_ms=1_000), "t")

@@ -44,6 +44,7 @@ def queues(store):
     return {name: (one.messages, one.received) for name, one in found.items()}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("has_faults", [False, True], ids=["limits", "failures and rollbacks"])
 def test_a_store_with_bodies_equals_one_without(reopen, clock, tmp_path, request, has_faults):
     limits, chance, log = Limits(1_000 if has_faults else 5, 60), Random(1), []

@@ -19,6 +19,7 @@ def expiring(offset, clock, seconds, client_id="a"):
     return message(offset, client_id, headers=(*expiry, *HEADERS))
 
 
+@pytest.mark.integration
 @pytest.mark.mqtt(v5="3.3.2-5")
 @pytest.mark.parametrize(("seconds", "age", "lost"), [(1, 1, 0), (3_600, 3_600, 0), (1, 0, 151)])
 def test_short_lived_messages_do_not_displace_a_command(reopen, clock, seconds, age, lost):
@@ -41,6 +42,7 @@ def test_an_expired_message_stays_while_there_is_room_because_it_may_have_been_s
     assert offsets(store) == [0, 1]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "server",
     ["redis", REDIS_CLUSTER, "sqlite", pytest.param("postgresql", marks=pytest.mark.long)],
@@ -91,6 +93,7 @@ def test_the_commands_of_a_write_do_not_grow_with_the_queue(reopen, clock):
     assert costs[0] == costs[1]
 
 
+@pytest.mark.integration
 def test_messages_that_an_earlier_release_stored_are_indexed(server, clock):
     arguments = server.fresh() | {"limits": Limits(messages=1_200), "clock": clock}
     with closing(open_store(**arguments)) as store:

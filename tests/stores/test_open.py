@@ -68,6 +68,7 @@ def test_an_invalid_url_is_rejected(url: str, said: str) -> None:
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("scheme", ["redis", "redis+cluster", "redis+sentinel", "postgresql"])
 def test_an_unreachable_server_is_reported_without_the_password(scheme: str) -> None:
     with pytest.raises(StoreUnavailableError, match=r"\*\*\*@127") as caught:

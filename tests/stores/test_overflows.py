@@ -22,6 +22,7 @@ def dropped(offset, overflow):
     return Event(offset, "a", EventKind.DROPPED, overflow.mark)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("client_id", ["a", "long" * 1_000], ids=["short", "long"])
 def test_acknowledgements_settle_an_overflow_without_a_drop(store, client_id):
     write(store, *(message(at, client_id) for at in range(5)))

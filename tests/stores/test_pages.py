@@ -46,6 +46,7 @@ def test_a_listing_that_the_limit_overtakes_begins_again(monkeypatch):
     assert (list(backlog.unread), backlog.overflow.offsets) == (list(range(10, 30)), range(10))
 
 
+@pytest.mark.integration
 def test_later_batches_do_not_pay_for_a_broadcasts_recipients(store):
     write(store, *(Message(at, f"c{at}", 0, 7, "t", "t", b"", ()) for at in range(1_000)))
     for at in range(1_000, 1_005):

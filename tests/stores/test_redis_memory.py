@@ -21,6 +21,7 @@ def opened(request):
         yield store, client.config_set
 
 
+@pytest.mark.integration
 def test_a_full_server_is_readable_and_accepts_acknowledgements(opened):
     store, configure = opened
     write(store, message(0), message(1), message(2))
@@ -33,6 +34,7 @@ def test_a_full_server_is_readable_and_accepts_acknowledgements(opened):
     assert store.backlog(0, "a") == before
 
 
+@pytest.mark.integration
 def test_reading_works_when_multi_is_rejected(opened, monkeypatch):
     """A full Redis 7 rejects it; the Valkey that runs here does not."""
     store, _ = opened
@@ -58,6 +60,7 @@ def test_a_full_redis_6_is_recognized(opened, monkeypatch):
         write(store, message(0))
 
 
+@pytest.mark.integration
 def test_an_eviction_policy_is_reported(opened):
     store, configure = opened
     configure("maxmemory-policy", "volatile-lru")

@@ -25,6 +25,7 @@ from stores import (
     open_store,
     stored_headers,
 )
+from tests.seeds import examples
 from tests.stores.conftest import Clock
 from tests.stores.rows import HEADERS, acked, batch_for, cleared, drop, message, offsets, received, write
 from tests.stores.servers import PASSWORD, StoreServer, running
@@ -46,6 +47,7 @@ class TestStore:
         assert [one.offset for one in found[clients[-1]].messages] == [1, 32, 63, 94]
         assert (found["c0"].received, found["c1"].received, found["c35"].messages) == ({2}, set(), [])
 
+    @pytest.mark.integration
     def test_the_largest_message(self, store):
         write(store, message(0, value=bytes(16 << 20)))
         assert len(store.backlog(0, "a").messages[0].value) == 16 << 20
@@ -220,6 +222,7 @@ class TestStore:
             assert len(refused) == partition + 1
             assert len(offsets(store, partition=partition)) == 5 + (1 - refused[-1])
 
+    @pytest.mark.integration
     def test_reads_are_consistent_during_writes(self, store: Store, reopen: Callable[..., Store]) -> None:
         """Each batch acknowledges one message and adds one, so a read sees exactly the last before its position."""
         write(store, message(0))
@@ -254,7 +257,9 @@ class TestStore:
             st.tuples(st.sampled_from(["k", "k", "é", "\0", ""]), st.none() | st.binary(max_size=9))
         ),
     )
-    @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+    @settings(
+        max_examples=examples(25), deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+    )
     def test_arbitrary_bytes_round_trip(
         self, store: Store, value: bytes, headers: list[tuple[str, bytes | None]]
     ) -> None:

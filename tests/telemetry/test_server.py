@@ -46,6 +46,7 @@ def test_health_endpoints_report_the_checks() -> None:
         assert httpx.get(f"{scrape.url}/health/live").json() == {"status": "up", "checks": {}}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("method", "path", "status"), [("GET", "/", 404), ("GET", "/metricsx", 404), ("POST", "/metrics", 405)]
 )

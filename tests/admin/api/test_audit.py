@@ -5,6 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from unittest.mock import Mock
 
+import pytest
+
 from admin.api.caller import CSRF_HEADER
 from contracts import drain_record
 from identity.audit import AuditTrail
@@ -47,6 +49,7 @@ def test_logins_and_changes_are_listed_without_secrets(admin, nobody):
     assert [trail(admin, search=text)["total"] for text in ("TOKENS", "%", "\0")] == [1, 0, 0]
 
 
+@pytest.mark.integration
 def test_every_route_records_its_change_and_makes_none_in_a_dry_run(
     admin, services, cluster, fakes, kafka_writes
 ):

@@ -15,6 +15,7 @@ def encoded(name):
     return quote(name, safe="").replace(".", "%2E")
 
 
+@pytest.mark.integration
 def test_credentials(admin):
     def body(name):
         return {"kind": "x509", "name": name, "common_name": name, "rules": {"publish": []}}
@@ -37,6 +38,7 @@ def test_unknown_fields_do_not_reset_rules(admin):
     assert admin.get("/credentials/hall").json()["rules"]["publish"] == []
 
 
+@pytest.mark.integration
 def test_users_and_tokens(admin, services):
     for name in [*NAMES, WILDCARDS]:
         services.users.add(name, PASSWORD)

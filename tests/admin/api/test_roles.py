@@ -12,6 +12,8 @@ from admin.api.services import Services
 from identity.roles import UserRole
 from tests.admin.api.conftest import LogIn
 
+pytestmark = pytest.mark.integration
+
 OPEN = {("POST", "/session"), ("GET", "/session/first-run")}
 """Routes that need no login."""
 EVERYBODYS = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.app import PREFIX, create_app
@@ -52,6 +53,7 @@ def test_csrf_is_rejected(log_in: LogIn) -> None:
     assert browser.post("/blocked", json=block, headers={CSRF_HEADER: right}).status_code == 201
 
 
+@pytest.mark.integration
 def test_api_token_access_and_revocation(log_in: LogIn, services: Services) -> None:
     browser = log_in(UserRole.OPERATOR)
     token = browser.post("/tokens", json={"name": "script"}).json()["token"]

@@ -24,6 +24,8 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from tests.kafkaio.test_drain_barrier import answer_to
 
+pytestmark = pytest.mark.integration
+
 PARTITIONS = 4  # of every topic that the mock cluster creates
 
 

@@ -21,6 +21,7 @@ from edge.gateway.matching import local
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from sluicemq.formats.topics import matches
 from tests.admin.backup.simulated_cluster import TOPICS, headers_at
+from tests.seeds import seeds
 
 FILTERS, NAMES = ("a", "b", "+"), ("a", "b")
 
@@ -90,7 +91,7 @@ def sent(session, queue):
     return found
 
 
-@pytest.mark.parametrize("seed", range(50))
+@pytest.mark.parametrize("seed", seeds(50))
 def test_a_restored_queue_is_sent_as_it_was_routed(seed):
     state = changing_session(random.Random(seed))
     expected = sent(*state)

@@ -18,6 +18,7 @@ from contracts.ordering import OrderingRules
 from stores import open_store
 from tests.admin.backup.simulated_cluster import RECEIVERS, TOPICS, SimulatedCluster
 from tests.admin.backup.simulated_kafka import Readers
+from tests.seeds import seeds
 
 
 @pytest.fixture
@@ -91,7 +92,7 @@ def pauses(cluster, first):
     return lambda: cluster.run(next(steps))
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", seeds(30))
 def test_a_live_backup_has_all_that_was_acknowledged_before_it(seed, simulated, save):
     for first in (seed, 30 + seed, 60 + seed):  # a backup makes about 90 requests
         acknowledged = set(simulated.acknowledged)
@@ -102,7 +103,7 @@ def test_a_live_backup_has_all_that_was_acknowledged_before_it(seed, simulated, 
         assert not any(lost.values()), f"lost: {lost}"
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(12))
 def test_a_backup_at_rest_has_each_unfinished_message_once(simulated, save):
     for _ in range(4):
         for is_stalled in (False, True):

@@ -29,6 +29,7 @@ def test_list(acl: Command) -> None:
     assert "own" not in acl.works("acl", "list", "b").out
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "answer"),
     [
@@ -78,6 +79,7 @@ def test_add_and_remove(acl: Command) -> None:
     assert acl("acl check b subscribe #").status == 1
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
@@ -103,6 +105,7 @@ def test_import(acl: Command) -> None:
     acl.works("acl check b publish yy")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("row", "status", "said"),
     [
@@ -118,6 +121,7 @@ def test_import_is_all_or_nothing(acl: Command, row: str, status: int, said: str
     assert "first" not in acl.works("acl", "list").out
 
 
+@pytest.mark.integration
 def test_check_says_what_is_withheld(sluicemq: Command) -> None:
     sluicemq.works("credentials add-x509 hub --common-name hub")
     sluicemq.works("acl add hub subscribe (?withhold)")

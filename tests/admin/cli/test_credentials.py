@@ -105,6 +105,7 @@ def test_without_password(sluicemq: Command) -> None:
     assert "authentication │ none" in sluicemq.works("credentials", "show", "guests").out
 
 
+@pytest.mark.integration
 def test_unverified_placeholders_get_a_warning(sluicemq: Command) -> None:
     added = sluicemq.works("credentials add a --username u --publish ${clientid}/${username} --no-password")
     assert added.err.count("Warning: these credentials") == 1
@@ -147,6 +148,7 @@ def with_one(sluicemq: Command) -> Command:
     return sluicemq
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [

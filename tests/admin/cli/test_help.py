@@ -54,6 +54,7 @@ def test_a_port_in_use_names_its_flag(flag, tmp_path, monkeypatch, capsys):
     assert f"give another {flag}." in capsys.readouterr().err
 
 
+@pytest.mark.integration
 def test_a_missing_address_names_that_of_the_stack_in_this_folder(tmp_path, monkeypatch, capsys):
     def errors():
         assert command(monkeypatch, "status") == command(monkeypatch, "users", "add", "ann") == 2

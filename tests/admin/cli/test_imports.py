@@ -30,6 +30,7 @@ def pump(sluicemq):
     return sluicemq
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "content",
     [
@@ -67,6 +68,7 @@ def test_missing_columns_keep_stored_values(pump):
     assert is_password(b"new", after.password_hash)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("command", "text", "change"),
     [
@@ -139,6 +141,7 @@ def test_import_mosquitto(sluicemq):
     sluicemq.works("acl check anna publish anna/1")
 
 
+@pytest.mark.integration
 def test_the_export_has_no_formulas_and_round_trips(pump, tmp_path):
     for name in ("=1+1", "'=1", "@a;=b%3B", " -a\r\n\x1b ", "007", 'ü,"x"'):
         pump.works("credentials add-x509", name, "--common-name", name, "--publish", "a", "--publish", name)

@@ -80,6 +80,7 @@ def test_a_search_finds_an_unauthorized_client_beyond_the_default_limit(sluicemq
     assert (found["client_id"], found["at_ms"]) == (NAMES[101], now - 101)
 
 
+@pytest.mark.integration
 def test_rules(many):
     rows = (f"{name},subscribe,{name}/x,note" for name in NAMES)
     file = many.file("f", "credentials,action,filter,notes", *rows, f"{NAMES[0]},subscribe,last,")

@@ -154,6 +154,7 @@ def test_missing_pandas_is_reported_before_the_job_starts(sluicemq, monkeypatch)
     assert "need pandas" in sluicemq.fails("submit sink --print", status=1)
 
 
+@pytest.mark.integration
 def test_help_for_the_command_and_for_a_job(sluicemq):
     assert "spark-submit" in sluicemq.works("submit --help").out
     command = [sys.executable, "-m", "admin", "submit", "router", "--help"]

@@ -39,6 +39,7 @@ def test_a_fresh_install_has_no_users_and_explains_setup(sluicemq: Command) -> N
     assert SECRET not in listed.out
 
 
+@pytest.mark.integration
 def test_lifecycle(sluicemq: Command) -> None:
     sluicemq.works("users", "add", "ann", "--password-stdin", stdin=f"{SECRET}\n")
     assert may(sluicemq, "ann", SECRET)
@@ -49,6 +50,7 @@ def test_lifecycle(sluicemq: Command) -> None:
     assert not may(sluicemq, "ann", "another-password")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "stdin", "status", "said"),
     [

@@ -79,6 +79,7 @@ def test_what_is_no_difference(other):
     assert not warnings(node("gw1", denied_filters="a,b"), other)
 
 
+@pytest.mark.integration
 def test_the_odd_node_among_hundreds_is_named_in_one_short_warning():
     long = ",".join(f"filter/{number}" for number in range(1_000))
     edges = [node(f"edge{number}", EDGE, denied_filters=long) for number in range(300)]

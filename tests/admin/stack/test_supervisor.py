@@ -144,6 +144,7 @@ def _is_zombie(pid: int) -> bool:
     return ") Z " in Path(f"/proc/{pid}/stat").read_text()
 
 
+@pytest.mark.integration
 def test_nothing_outlives_a_supervisor_that_is_killed(tmp_path: Path) -> None:
     child = program(DEAF, WAIT)
     code = f"""

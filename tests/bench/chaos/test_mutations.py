@@ -129,6 +129,7 @@ def test_the_recording_holds_with_faults_and_excuses(recorded):
     assert verdict.rows[Guarantee.NO_DUPLICATES].excused
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("names", "qos"), RECEIVERS.values(), ids=RECEIVERS)
 @pytest.mark.parametrize(
     ("mutate", "guarantees"),
@@ -146,6 +147,7 @@ def test_a_subscribers_delivery(recorded, names, qos, mutate, guarantees):
         assert broken(recorded, names, session, mutate(session.arrivals, first, second)) & guarantees, first
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("names", "qos"), GROUPS.values(), ids=GROUPS)
 @pytest.mark.parametrize(
     ("mutate", "guarantee"), [(drop, Guarantee.NO_LOSS), (repeat, Guarantee.NO_DUPLICATES)]

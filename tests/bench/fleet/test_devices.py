@@ -3,6 +3,8 @@
 import asyncio
 from contextlib import closing
 
+import pytest
+
 from bench.fleet.devices import Fleet
 from bench.fleet.links import HOST, Listeners
 from bench.fleet.retrying import Attempts, Retries
@@ -12,6 +14,7 @@ ACCEPTED, REFUSED = b"\x20\x02\x00\x00", b"\x20\x02\x00\x03"
 SUBACK = b"\x90\x04\x00\x01\x01\x01"
 
 
+@pytest.mark.integration
 async def test_a_device_counts_each_failure_and_is_in_only_with_its_suback_and_puback():
     answers, writers = iter([None, b"", REFUSED, ACCEPTED, ACCEPTED + SUBACK]), []
 

@@ -84,6 +84,7 @@ async def test_a_rejected_connect_raises() -> None:
             await measure(replace(LOAD, port=port, clients=1, at_once=1))
 
 
+@pytest.mark.integration
 async def test_clients_present_their_certificate_over_tls(tmp_path: Path) -> None:
     files = write_certificates(tmp_path)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

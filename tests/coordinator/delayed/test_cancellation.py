@@ -17,6 +17,7 @@ from coordinator.delayed import scheduler
 from kafkaio.batches import last_per_key
 from kafkaio.groups.role import GroupBatch
 from telemetry.counters import Counters
+from tests.seeds import examples
 
 TOPICS = KafkaTopics()
 KEYS = [encode_key("t", str(number)) for number in range(6)]
@@ -109,7 +110,7 @@ STEPS = st.one_of(
 )
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(st.lists(STEPS, min_size=8, max_size=25))
 def test_a_message_is_either_cancelled_or_published_once_and_reported_so(steps):
     simulation, reported = Simulation(), set()

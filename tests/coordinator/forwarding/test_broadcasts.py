@@ -10,6 +10,7 @@ from kafkaio.recipient_lists import RecipientLists
 from tests.coordinator.forwarding import harness
 from tests.coordinator.forwarding.harness import Edge
 from tests.coordinator.forwarding.test_memory import connect, read
+from tests.seeds import seeds
 
 FLEET = [f"d{number}" for number in range(60)]
 
@@ -31,6 +32,7 @@ def forwarded(edge):
     return sum(len(one.value) for one in edge.world.written if one.topic == edge.downlink)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("source", ["live", "log", "store"])
 async def test_devices_that_read_at_different_times_share_one_transfer(world, source):
     edge = Edge(world, max_bytes=300_000, memory=8 << 20)
@@ -56,6 +58,7 @@ async def test_an_edge_without_the_payload_gets_it_again(world, edge, is_old):
     assert forwarded(edge) // 100_000 == 3
 
 
+@pytest.mark.integration
 async def test_a_later_message_for_one_client_passes_a_broadcast(world, edge, monkeypatch):
     monkeypatch.setattr(turns, "_SLICE", -1)
     monkeypatch.setattr("coordinator.forwarding.stream.PAGE_BYTES", 1_000)
@@ -70,7 +73,7 @@ async def test_a_later_message_for_one_client_passes_a_broadcast(world, edge, mo
     assert await drain(edge, clients) == [broadcasts] * len(FLEET)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4))
 async def test_changing_lists_keep_their_order_among_single_messages(world, monkeypatch, seed):
     """Pages are small, so recipients leave and join a list's queue at different times. Two have a second edge."""
     monkeypatch.setattr("coordinator.forwarding.stream.PAGE_BYTES", 1_500)

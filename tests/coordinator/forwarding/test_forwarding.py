@@ -17,6 +17,7 @@ from edge.mqtt.packets import PubComp, PubRec, PubRel
 from tests.coordinator.forwarding.harness import TOPICS, Edge
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.test_gate import Counted
+from tests.seeds import seeds
 
 
 def tick(world, seconds):
@@ -319,7 +320,7 @@ async def test_a_small_byte_limit_still_lets_a_window_of_small_messages_through(
     assert [packet.payload for packet in await edge.next()] == queued[:10]
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", seeds(8))
 async def test_exactly_once_and_in_order_under_random_failures(world, seed, monkeypatch):
     chance = random.Random(seed)
     monkeypatch.setattr("coordinator.forwarding.catch_up._SLICE", chance.choice([7, 1_000]))

@@ -10,6 +10,7 @@ from edge.mqtt.states import State
 from stores import Limits, open_store
 from tests.coordinator.forwarding.harness import Edge
 from tests.edge.gateway.delivery.devices.client import message_headers
+from tests.seeds import seeds
 
 BUDGET, LARGE = 150_000, 40_000
 
@@ -48,7 +49,7 @@ def check_budgets(world, edge):
         )
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", seeds(8))
 async def test_nothing_is_lost_or_repeated_whatever_is_evicted_trimmed_or_moved(world, tmp_path, seed):
     chance = Random(seed)
     world.store.close()

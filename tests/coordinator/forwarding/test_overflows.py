@@ -148,6 +148,7 @@ async def test_a_member_that_returns_gets_all_shared_messages_in_order(client, q
     assert (await client.dropped(), client.world.store.overflows(0)) == (0, {})
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("is_lost", [False, True])
 @pytest.mark.parametrize("abandons", [False, True])
 async def test_an_open_exchange_is_released_although_its_message_is_dropped(client, is_lost, abandons):
@@ -172,6 +173,7 @@ async def test_an_open_exchange_is_released_although_its_message_is_dropped(clie
     assert await client.dropped() == lost == 30 - len(client.acknowledged)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("has_shares", [False, True])
 @pytest.mark.parametrize("is_rewritten", [False, True])
 async def test_skipped_messages_do_not_return_when_the_store_is_rolled_back(
@@ -273,6 +275,7 @@ async def test_what_is_trimmed_between_an_offline_edges_connack_and_the_grant_ar
     assert await client.edge.drain() == client.plain
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("keeps_offsets", [True, False], ids=["offsets", "reload"])
 @pytest.mark.parametrize(("seed", "limit"), list(enumerate(LIMITS)))
 async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed, keeps_offsets, monkeypatch):

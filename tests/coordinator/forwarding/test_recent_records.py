@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from tests.coordinator.forwarding.harness import Edge
+from tests.seeds import seeds
 
 
 async def returned(edge):
@@ -24,7 +25,7 @@ async def test_an_attach_reads_no_other_clients_records(world):
     assert (await returned(Edge(world)), world.reread) == (stored + recent, 0)
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10))
 async def test_each_message_arrives_once_however_far_the_sink_is_behind(world, seed):
     edge, chance, owed, count = Edge(world), Random(seed), [], 0
     for _ in range(40):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from contextlib import closing
 
+import pytest
+
 from coordinator.monitoring.checks import STALLED_SECONDS, KafkaCheck, StoreCheck
 from kafkaio import KafkaConnection, topic_cache
 from kafkaio.topic_cache import TopicCache
@@ -17,6 +19,7 @@ def test_the_kafka_check_fails_when_writes_stall() -> None:
     assert "acknowledges nothing" in failure.reason
 
 
+@pytest.mark.integration
 def test_the_kafka_check_fails_when_unreachable(monkeypatch) -> None:
     monkeypatch.setattr(topic_cache, "_OVERDUE", 0.1)
     kafka = KafkaConnection("127.0.0.1:1", timeout_ms=1_000)
@@ -27,6 +30,7 @@ def test_the_kafka_check_fails_when_unreachable(monkeypatch) -> None:
     assert "does not answer" in failure.reason
 
 
+@pytest.mark.integration
 def test_a_topic_that_a_reader_needs_has_no_leader():
     with closing(MockCluster()) as brokers:
         brokers.create("shared")

@@ -15,6 +15,7 @@ from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from kafkaio import KafkaError, Message
 from tests.live.peers import eventually
+from tests.seeds import seeds
 
 PARTITIONS = (0, 1)  # of both the publishes and the subscriptions
 REJECTED = KafkaError(KafkaError.NOT_ENOUGH_REPLICAS)
@@ -180,7 +181,7 @@ async def test_a_false_answer_cannot_make_a_fence_that_no_table_meets():
     assert {one["fence"] for one in cluster.logs[0] if "fence" in one} == {b"1,0"}
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10))
 async def test_random_stalls_lose_nothing(seed):
     rng, cluster = random.Random(seed), Cluster()
     cluster.start(1)

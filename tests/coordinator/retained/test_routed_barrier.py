@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from contracts.kafka_topics import KafkaTopics
 from coordinator.retained.routed_barrier import RoutedBarrier, Waiter
 from kafkaio.clients import new_producer
@@ -9,6 +11,7 @@ from kafkaio.drain_barrier import DrainBarrier
 from tests.kafkaio.test_drain_barrier import answering
 
 
+@pytest.mark.integration
 async def test_an_unanswered_marker_is_sent_again_and_an_answer_is_remembered(
     mock_kafka, unique, monkeypatch
 ):

@@ -30,6 +30,7 @@ from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import Message
+from tests.seeds import seeds
 
 HOLDER = ("gw1", "boot")
 
@@ -196,7 +197,7 @@ def test_only_idle_sessions_stay_encoded_and_they_behave_like_the_others(is_reve
     assert (lazy.session("idle"), lazy.session("lasting")) == (None, sessions["lasting"])
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10))
 def test_deferred_bookkeeping_survives_a_crash_at_any_point(seed):
     chance, stored, log, committed, open_ids, written = random.Random(seed), {}, [], 0, set(), 0
 

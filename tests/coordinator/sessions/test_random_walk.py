@@ -51,6 +51,7 @@ from coordinator.sessions.effects import (
 )
 from coordinator.sessions.ownership import Ownership, Process
 from coordinator.sessions.presence import RETRY_MS
+from tests.seeds import seeds
 
 ID = "id"
 STEPS = 500
@@ -465,7 +466,7 @@ class World:
         assert {subscription.filter for subscription in answer.subscriptions} == (expected or set())
 
 
-@pytest.mark.parametrize("seed", range(300))
+@pytest.mark.parametrize("seed", seeds(300))
 def test_session_invariants_hold_on_a_random_walk(seed: int) -> None:
     world = World(seed)
     for _ in range(STEPS):

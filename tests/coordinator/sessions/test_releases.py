@@ -115,6 +115,7 @@ def test_the_late_messages_of_many_members_take_one_pass_over_the_log(store):
     assert log.reads < 2 * len(log)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("page_bytes", "passes"), [(1 << 20, 1), (50_000, 5)])
 def test_ended_sessions_share_a_pass_as_far_as_their_queues_fit(store, monkeypatch, page_bytes, passes):
     monkeypatch.setattr("coordinator.forwarding.backlogs.PAGE_BYTES", page_bytes)

@@ -57,6 +57,7 @@ def owner(mock_kafka, unique, monkeypatch):
         yield Owner(mock_kafka, topics, gate)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("behind", "passed"),
     [((1, (1, 0)), (2, (1, 0))), ((2, (0, 0)), (2, (1, 0))), ((1, None), (2, None))],

@@ -11,6 +11,7 @@ from edge.mqtt.protocol import PacketType
 from edge.mqtt.reason_codes import ALLOWED_CODES, FAILURE
 from tests.edge.integrations.simulation import CLOSED, REFUSED, TIMEOUT, WINDOW, simulate
 from tests.edge.integrations.stand_in import Answer
+from tests.seeds import seeds
 
 PUBACK, DISCONNECT, CONNACK, SUBACK = (
     PacketType.PUBACK,
@@ -97,7 +98,7 @@ async def outage(world, answer, seconds):
     world.answer, world.remote.on_connect = before, lambda _: None
 
 
-@pytest.mark.parametrize("seed", range(len(MQTT_OUTAGES) // 2 + 1))
+@pytest.mark.parametrize("seed", seeds(len(MQTT_OUTAGES) // 2 + 1))
 @pytest.mark.parametrize("kind", ["5", "3.1.1", "webhook"])
 def test_only_what_is_refused_is_affected(monkeypatch, kind, seed):
     """The seeds together use every answer, both for an outage and for single messages."""
@@ -158,6 +159,7 @@ def test_only_what_is_refused_is_affected(monkeypatch, kind, seed):
 CASES = [("webhook", 500), ("webhook", 404), ("3.1.1", CLOSE), ("5", Answer(PUBACK, 0x97))]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("kind", "answer"), [*CASES, ("webhook", 400)])
 @pytest.mark.parametrize(
     "messages",
@@ -183,6 +185,7 @@ def test_the_rest_flows_without_further_traffic(monkeypatch, kind, answer, messa
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("kind", "answer"), [*CASES, ("5", Answer(PUBACK, 0x87))])
 def test_a_long_outage_diverts_nothing_and_is_retried_gently(monkeypatch, kind, answer):
     async def scenario(world):
@@ -236,6 +239,7 @@ def test_a_success_proves_nothing_about_a_message_that_first_fails_later(monkeyp
 OF_CONTENT = [("webhook", 400), ("5", Answer(PUBACK, 0x99)), ("5", Answer(DISCONNECT, 0x99))]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("topics", "lucky"), [(1, 3), (1, 5), (10, None)])
 @pytest.mark.parametrize(("kind", "answer"), [*CASES[1:], *OF_CONTENT, ("5", Answer(PUBACK, 0x87))])
 def test_many_refusals_without_a_success_are_an_outage(monkeypatch, kind, answer, topics, lucky):

@@ -39,6 +39,7 @@ from tests.edge.mqtt.connection_pair import connected_server, packet_bytes
 from tests.edge.mqtt.packet_cases import MALFORMED_PACKETS, PACKET_CASES, MalformedCase, PacketCase
 from tests.edge.mqtt.strategies import BOUNDED, versioned_packets
 from tests.edge.mqtt.test_reading import read_all
+from tests.seeds import seeds
 
 V5 = ProtocolVersion.V5
 MESSAGE = OutgoingMessage("a", b"x")
@@ -174,7 +175,7 @@ def test_a_server_survives_arbitrary_bytes(chunks: list[bytes], is_accepted: boo
     application.check()
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seeds(20))
 def test_a_server_survives_mutated_streams(seed: int) -> None:
     noise = random.Random(seed)
     for _ in range(1_000):
@@ -185,7 +186,7 @@ def test_a_server_survives_mutated_streams(seed: int) -> None:
         application.check()
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10))
 def test_how_a_stream_is_cut_makes_no_difference(seed: int) -> None:
     """While the application answers nothing; when it does, it may do so between any two pieces."""
     noise = random.Random(1_000 + seed)
@@ -203,7 +204,7 @@ def test_how_a_stream_is_cut_makes_no_difference(seed: int) -> None:
         assert outcomes[0] == outcomes[1] == outcomes[2]
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10))
 def test_a_client_survives_mutated_streams(seed: int) -> None:
     noise = random.Random(2_000 + seed)
     limits = ClientLimits(maximum_in_flight=5)
@@ -236,6 +237,7 @@ def test_readers_raise_only_the_documented_error(versioned: tuple, noise: random
                 read_packet(kind << 4 | noise.randrange(16), frame[2:], other)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", READERS)
 @pytest.mark.parametrize("version", ProtocolVersion)
 def test_readers_survive_random_bodies(kind: int, version: ProtocolVersion) -> None:

@@ -60,6 +60,7 @@ def test_each_kind() -> None:
     assert sorted(scram.verifiers) == ["SCRAM-SHA-256", "SCRAM-SHA-512"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("lines", "said"),
     [

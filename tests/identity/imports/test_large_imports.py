@@ -45,6 +45,7 @@ def test_a_scan_reads_one_snapshot(both):
     assert [first, *scan] == before
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("last", "said"),
     [(LINES[1], "already used in line 2"), (f"z,x509,{NAMES[0]}", "same client"), ('"z', "not CSV")],
@@ -56,6 +57,7 @@ def test_a_bad_last_row_stores_nothing(database, last, said):
     assert repository.list() == []
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("change", ["rules", "removal", "same client"])
 def test_a_conflict_in_the_last_batch_undoes_the_others(both, change):
     repository = StoredCredentials(both)

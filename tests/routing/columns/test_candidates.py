@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import pytest
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F  # noqa: N812
 
@@ -32,6 +33,7 @@ def spark_keys(spark: SparkSession, topics: list[str], shapes: list[Shape], comp
     return [set(found[i]) for i in range(len(topics))]
 
 
+@pytest.mark.integration
 def test_columns_agree_with_the_oracle(spark: SparkSession) -> None:
     """Planning costs far more than rows do, so all cases are in one DataFrame."""
     rng = random.Random(1)
@@ -51,6 +53,7 @@ def test_columns_agree_with_the_oracle(spark: SparkSession) -> None:
                 assert (f in keys) == matches(f, t)
 
 
+@pytest.mark.integration
 def test_the_deepest_topic_is_matched(spark: SparkSession) -> None:
     deep = "/" * 65_535
     shapes = [Shape(0, (), True), Shape(2000, tuple(range(1, 2000)), True), Shape(65_536, (3,), False)]
@@ -58,6 +61,7 @@ def test_the_deepest_topic_is_matched(spark: SparkSession) -> None:
     assert keys == set(list(candidate_keys(deep, shapes))[1:])
 
 
+@pytest.mark.integration
 def test_a_dollar_topic_has_no_candidate_with_a_leading_wildcard(spark: SparkSession) -> None:
     shapes = [Shape(0, (), True), Shape(2, (0,), False), Shape(2, (1,), False)]
     for compiled in (True, False):

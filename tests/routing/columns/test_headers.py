@@ -1,5 +1,6 @@
 """One pending route is cut out of its header, and anything else is parsed. Both must give what JSON says."""
 
+import pytest
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.publish_record import RouteHit, routes_header
@@ -9,6 +10,7 @@ from sluicemq.formats.message_table import ROUTES_DDL
 TEXTS = ["a/+", "", 'say "hi"', "back\\slash", "new\nline", "ü/温度/🌡", '","node":"x', "\x7f", "x" * 65_535]
 
 
+@pytest.mark.integration
 def test_routes_are_read_as_json(spark):
     hits = [RouteHit(filter, node, "device") for filter in TEXTS for node in TEXTS]
     values = [routes_header(some)[1] for some in ([hit] for hit in hits)] + [routes_header(hits[:3])[1]]

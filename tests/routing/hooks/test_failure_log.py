@@ -1,6 +1,7 @@
 """What the driver makes of the reports of failing hooks."""
 
 import msgspec
+import pytest
 from prometheus_client import CollectorRegistry
 
 from contracts.drop_record import HOOK_FAILURE, Drop
@@ -24,6 +25,7 @@ def test_a_message_that_is_routed_again_counts_once():
     assert registry.get_sample_value("sluicemq_router_hook_last_failure_offset", labels) == 2
 
 
+@pytest.mark.integration
 def test_only_a_failure_that_loses_the_message_is_a_drop(mock_kafka, unique, monkeypatch):
     monkeypatch.setattr("routing.report_log.denied_topics", lambda *_, **__: [])
     topics, drops = KafkaTopics(unique("hooks")), []

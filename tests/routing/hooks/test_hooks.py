@@ -30,6 +30,8 @@ from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES
 from sluicemq.formats.topics import Shape, matches
 from tests.routing import rows
 
+pytestmark = pytest.mark.integration
+
 TOPICS = KafkaTopics("p")
 ALL = Shape(0, (), True)
 RECORDS_DDL = rows.RECORDS_DDL + ", timestamp timestamp"
@@ -159,7 +161,6 @@ def devices(spark: SparkSession) -> DataFrame:
     return spark.createDataFrame([("d1", "north"), ("d2", "south")], "device string, site string")
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "lookup",
     [csv_lookup, *(pytest.param(one, marks=pytest.mark.long) for one in (parquet_lookup, jdbc_lookup))],
@@ -210,7 +211,6 @@ def test_probes_and_system_topics_bypass_hooks(spark: SparkSession, tmp_path: Pa
     assert [one[:2] for one in told(found[1:])] == [("n2", "$SYS/x")]
 
 
-@pytest.mark.integration
 def test_invalid_output_topics_are_dropped(spark: SparkSession, tmp_path: Path) -> None:
     invalid = [b"", b"a/+", b"#", b"$SYS/x", b"null", b"\xff", b"a\0", b"x" * 65_536]
     found = publishes(spark, *({"value": topic} for topic in [*invalid, b"valid"]))
@@ -224,7 +224,6 @@ def test_invalid_output_topics_are_dropped(spark: SparkSession, tmp_path: Path) 
     assert routed_topics(rule(query)) == ["t"] * (len(invalid) + 1) + ["valid"]
 
 
-@pytest.mark.integration
 def test_oversized_output_is_dropped(spark: SparkSession, tmp_path: Path) -> None:
     """One record that Kafka rejects would end the query (I11)."""
     size = MAX_ROUTED_RECORD_BYTES
@@ -261,14 +260,12 @@ def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> N
     assert {one.key for one in found} == {"2"}
 
 
-@pytest.mark.integration
 def test_rule_output_does_not_trigger_rules(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(spark, tmp_path, rule("SELECT concat(topic, '/x') AS topic FROM messages"))
     found = told(routed(publishes(spark, {}), rows.routes(spark, ("#", "n1")), hooked))
     assert [one[1] for one in found] == ["t", "t/x"]
 
 
-@pytest.mark.integration
 def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     text = rule(
         "SELECT concat('probe', topic) AS topic, payload FROM messages", more='kafka_topic = "alarms"'
@@ -300,7 +297,6 @@ def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tm
     ]  # fmt: skip
 
 
-@pytest.mark.integration
 def test_matching_agrees_with_the_oracle(spark: SparkSession) -> None:
     def joined(*levels):
         return ["/".join(one) for depth in (1, 2, 3, 4) for one in product(levels, repeat=depth)]

@@ -19,6 +19,8 @@ from sluicemq.columns.messages import read_messages, without_probes
 from sluicemq.formats.message_table import MESSAGES_TABLE_DDL, PROBE_KEY
 from tests.routing.broker import Broker
 
+pytestmark = pytest.mark.integration
+
 PROPERTIES = MessageProperties(
     60, 1_764_410_400_123, 1, "text/plain", "answers/ü", b"\x00\xff", [("a", "1"), ("b", "ü"), ("a", "")]
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession
 
@@ -14,6 +15,8 @@ from routing.transforms.in_band import drop_in_band
 from sluicemq.formats.message_table import SUBSCRIPTIONS_TABLE_DDL
 from sluicemq.formats.topics import Shape
 from tests.routing import rows
+
+pytestmark = pytest.mark.integration
 
 ROUTES = (
     b'[{"filter":"a/+","kind":"node","node":"n1"},{"filter":"#","kind":"device","node":"c"},'

@@ -1,10 +1,13 @@
 """A generation skips its predecessor's markers."""
 
+import pytest
+
 from contracts.probe_record import encode_application_headers, encode_headers
 from routing.transforms.old_markers import drop_old_markers
 from sluicemq.formats.message_table import PROBE_KEY
 
 
+@pytest.mark.integration
 def test_only_old_probes_with_routes_are_dropped(spark):
     probe, marker = PROBE_KEY.encode(), encode_application_headers(["app"])
     rows = [

@@ -18,6 +18,8 @@ from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import Shape
 from tests.routing import rows
 
+pytestmark = pytest.mark.integration
+
 HEADERS = "array<struct<key:string,value:binary>>"
 HITS = "array<struct<filter:string,kind:string,node:string>>"
 TARGETS = (

@@ -22,6 +22,7 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
 from telemetry.drop_ranking import DropRanking
+from tests.seeds import seeds
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
 
 CLIENTS = ("a", "b", "gerät")
@@ -139,27 +140,27 @@ class RecordingStore:
         pass
 
 
-def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch) -> None:
+@pytest.mark.parametrize("seed", seeds(200))
+def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch, seed) -> None:
     """A store applies its limits, expiry and fencing to these, so it gives the same result too."""
     monkeypatch.setattr("sinks.persisted.look_ahead.MAX_BYTES", 0)
-    for seed in range(200):
-        rng, store, counts, expected = random.Random(seed), RecordingStore(), Counter(), Counter()
-        monkeypatch.setattr(folding, "_opened", lambda _settings, store=store: store)
-        monkeypatch.setattr(folding, "STEP_RECORDS", rng.choice((7, 40, 10_000)))
-        monkeypatch.setattr(folding, "CHUNK_CHANGES", rng.choice((3, 30, 5_000)))
-        rows = random_log(rng)
-        for batch in (rows[: rng.randint(1, len(rows))], rows):  # the second repeats the first
-            [outcome] = fold_partitions(arrow(batch, rng.choice((25, 1_000))), FoldTask(None, {}))
-            counts.update(asdict(decode_outcome(outcome.to_pylist()[0]).counters))
-        position = None
-        for written in store.batches:
-            span = range(position.next_offset if position else 0, written.position.next_offset)
-            plain = plain_fold(position, [one for one in rows if one["offset"] in span], expected)
-            assert replace(written, smallest_body=None) == plain, seed
-            assert all(list(one.added) == sorted(one.added) for one in written.clients.values()), seed
-            position = written.position
-        assert position.next_offset == rows[-1]["offset"] + 1, seed
-        assert {name: counts[name] for name in expected} == dict(expected), seed
+    rng, store, counts, expected = random.Random(seed), RecordingStore(), Counter(), Counter()
+    monkeypatch.setattr(folding, "_opened", lambda _settings: store)
+    monkeypatch.setattr(folding, "STEP_RECORDS", rng.choice((7, 40, 10_000)))
+    monkeypatch.setattr(folding, "CHUNK_CHANGES", rng.choice((3, 30, 5_000)))
+    rows = random_log(rng)
+    for batch in (rows[: rng.randint(1, len(rows))], rows):  # the second repeats the first
+        [outcome] = fold_partitions(arrow(batch, rng.choice((25, 1_000))), FoldTask(None, {}))
+        counts.update(asdict(decode_outcome(outcome.to_pylist()[0]).counters))
+    position = None
+    for written in store.batches:
+        span = range(position.next_offset if position else 0, written.position.next_offset)
+        plain = plain_fold(position, [one for one in rows if one["offset"] in span], expected)
+        assert replace(written, smallest_body=None) == plain
+        assert all(list(one.added) == sorted(one.added) for one in written.clients.values())
+        position = written.position
+    assert position.next_offset == rows[-1]["offset"] + 1
+    assert {name: counts[name] for name in expected} == dict(expected)
 
 
 @pytest.mark.parametrize("kinds", [[EventKind.ACKED], [EventKind.RECEIVED, EventKind.ACKED]])

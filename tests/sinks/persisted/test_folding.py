@@ -42,6 +42,7 @@ def held(store: Store, client: str = "c") -> list[int]:
     return [message.offset for message in store.backlog(PARTITION, client).messages]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("cut", [1, 2, 3, 1000])
 @pytest.mark.parametrize("changes", [1, 2, 5, 10_000])
 def test_the_result_is_independent_of_chunking(

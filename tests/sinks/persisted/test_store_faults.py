@@ -191,6 +191,7 @@ def simulate(server, seed, monkeypatch):
             assert store.waiting(PARTITION, client).messages == lasting, f"seed {seed}: the index of expiries"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["redis", "sqlite", POSTGRESQL])
 def test_no_fault_of_the_store_loses_or_repeats_a_message(kind, monkeypatch):
     with running(kind) as server:

@@ -67,6 +67,7 @@ def test_qos_2_that_was_sent_stays_even_if_the_subscription_is_lowered(kind):
     assert world.context.counters.shared_dropped_sent == 2
 
 
+@pytest.mark.integration
 def test_the_progress_stays_small_however_many_jobs_lie_between_other_messages():
     world, member = busy_member(APPLICATION, 52_000, has_own=True)
     world.announce("another", online=True)
@@ -86,6 +87,7 @@ def test_declined_jobs_that_the_store_has_dropped_come_from_the_log():
     assert returned(world) == list(range(2, 2_500))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("expiry", [NEVER, 0])
 def test_jobs_beyond_the_stores_limit_return_in_portions(expiry, tmp_path):
     with closing(open_store(f"sqlite:///{tmp_path}/store.db", limits=Limits(100))) as store:

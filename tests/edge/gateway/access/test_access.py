@@ -23,6 +23,7 @@ from tests.edge.gateway.access.harness import V3_1_1, V5, Guarded
 from tests.live.peers import eventually
 
 
+@pytest.mark.integration
 async def test_passwords_rules_and_blocks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", "basic")
     url = f"sqlite:///{tmp_path}/identity.db"
@@ -60,6 +61,7 @@ async def test_passwords_rules_and_blocks(tmp_path: Path, monkeypatch: pytest.Mo
     database.close()
 
 
+@pytest.mark.integration
 async def test_blocks_without_providers(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/identity.db"
     database = open_database(url)

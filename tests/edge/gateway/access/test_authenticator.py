@@ -154,6 +154,7 @@ async def test_a_will_is_authorized_like_a_publish(
         assert await harness.code(connection) == expected
 
 
+@pytest.mark.integration
 async def test_a_connection_closes_when_its_credentials_expire() -> None:
     harness = Guarded(allowing(expires_at=time.time() + 1.0))
     connection = await harness.accept()

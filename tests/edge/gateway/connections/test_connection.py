@@ -24,6 +24,7 @@ PINGS = 2_000_000
 """4 MB: more than the socket buffers hold."""
 
 
+@pytest.mark.integration
 async def test_reading_pauses_while_a_client_does_not_read_its_responses() -> None:
     async with open_door(ServerLimits(), websocket=False) as fake_gateway:
         reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port)
@@ -49,6 +50,7 @@ async def test_reading_pauses_while_a_client_does_not_read_its_responses() -> No
         writer.close()
 
 
+@pytest.mark.integration
 async def test_keep_alive_applies_to_a_slow_idle_client() -> None:
     """Not reading does not suspend the timeout."""
     async with open_door(ServerLimits(), websocket=False) as fake_gateway:
@@ -77,6 +79,7 @@ def fill(client):
     client.connection.flush()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "last", [[Publish("t", bytes(70_000))], [PingReq()] * 40_000], ids=["publish", "pings"]
 )
@@ -89,6 +92,7 @@ async def test_keep_alive_applies_whatever_a_client_that_does_not_read_has_sent(
     assert client.handler.ended.call_args.args[1] == ConnectionEnded(ReasonCode.KEEP_ALIVE_TIMEOUT, True)
 
 
+@pytest.mark.integration
 async def test_keep_alive_waits_while_the_gateway_does_not_read():
     paused, control = Socket(keep_alive=1), Socket(keep_alive=1)
     paused.connection.pause_reading()

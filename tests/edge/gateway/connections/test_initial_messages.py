@@ -91,6 +91,7 @@ def impatient(patient, monkeypatch):  # noqa: ARG001 - it replaces that fixture'
     monkeypatch.setattr(initial_messages, "asyncio", Mock(get_running_loop=lambda: loop))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("qos", [0, 1])
 @pytest.mark.parametrize(
     ("packet", "answer"),

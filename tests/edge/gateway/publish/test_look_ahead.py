@@ -11,6 +11,7 @@ from edge.mqtt.states import State
 from sluicemq.formats.topics import overlaps
 from tests.edge.gateway.access.harness import turns
 from tests.edge.gateway.publish.test_packet_order import Gateway, send
+from tests.seeds import seeds
 
 
 def number_of(packet):
@@ -93,7 +94,7 @@ class Cluster(Gateway):
         return [one.packet_id for one in await self.answers(self.connection)]
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", seeds(40))
 async def test_packets_take_effect_and_are_answered_as_if_in_order(seed):
     chance = random.Random(seed)
     topics = [f"{first}/{second}" for first in "abcdef" for second in range(1 + seed % 8)]
@@ -118,6 +119,7 @@ async def test_packets_take_effect_and_are_answered_as_if_in_order(seed):
     assert (cluster.connection.core.has_backlog, cluster.connection.core.backlog_bytes) == (False, 0)
 
 
+@pytest.mark.integration
 async def test_calls_share_their_round_trips():
     packets = []
     for call in range(500):

@@ -17,6 +17,7 @@ from coordinator.intake.sources import Effects, Uplink
 from coordinator.publishing.records import Prepared
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.drain import Window
+from tests.seeds import seeds
 
 HOUR_MS = 3_600_000
 
@@ -25,7 +26,7 @@ def kinds(site):
     return [read_envelope(record.headers()).kind for record in site.in_flight]
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", seeds(3))
 async def test_once_and_in_order_through_restarts_lost_answers_and_late_requests(site, seed):
     chance, late = random.Random(seed), []
     site.join()

@@ -139,6 +139,7 @@ async def test_large_packets_get_one_acknowledgement_each(gateway):
     assert gateway.stored == {FILTERS[0]}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("gateway", ["DEVICE", "APPLICATION"], indirect=True)
 @pytest.mark.parametrize("retained", [[], FILTERS], ids=["nothing retained", "all retained"])
 async def test_pipelined_subscribes_share_round_trips(gateway, retained):

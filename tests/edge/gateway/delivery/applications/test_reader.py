@@ -13,6 +13,7 @@ from tests.live.peers import eventually
 SHORT, LONG = {"fetch.wait.max.ms": 10}, {"fetch.wait.max.ms": 20}
 
 
+@pytest.mark.integration
 async def test_each_consumer_continues_after_the_last_record(mock_kafka, unique, monkeypatch):
     monkeypatch.setattr(module, "_QUIET_AFTER", 0.2)
     topic, producer, offsets = unique("app"), new_producer(mock_kafka, {"allow.auto.create.topics": True}), []

@@ -122,6 +122,7 @@ async def test_only_so_many_connects_are_in_progress_and_all_get_in():
         assert node.state == admission.AdmissionState(limit=PLACES)
 
 
+@pytest.mark.integration
 async def test_places_that_come_free_together_go_to_the_newest_clients():
     """No CONNECT is read in advance: it would wait as long as a connect takes, and then pass newer ones."""
     async with open_node() as node:
@@ -137,6 +138,7 @@ async def test_places_that_come_free_together_go_to_the_newest_clients():
         assert sorted(node.started[PLACES:]) == ["c16", "c17", "c18", "c19"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("proxied", [False, True])
 async def test_a_client_that_has_left_is_not_started_unless_it_has_sent_more(proxied):
     async with open_node(proxied=proxied) as node:
@@ -153,6 +155,7 @@ async def test_a_client_that_has_left_is_not_started_unless_it_has_sent_more(pro
         assert (node.counters.connects_abandoned, node.counters.connects_turned_away) == (20, 0)
 
 
+@pytest.mark.integration
 async def test_one_clients_connections_keep_their_order_although_newer_sockets_go_first():
     async with open_node() as node:
         await node.fill()
@@ -175,6 +178,7 @@ async def test_a_client_that_reconnects_in_a_loop_keeps_nobody_out():
         assert node.started == ["loop", "loop", "other"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("sent", [b"", b"\x10"], ids=["silent", "stalling"])
 async def test_sockets_without_a_connect_keep_nobody_out(sent):
     async with open_node(connect_timeout=600) as node:
@@ -185,6 +189,7 @@ async def test_sockets_without_a_connect_keep_nobody_out(sent):
         assert node.state.in_progress == 1
 
 
+@pytest.mark.integration
 async def test_slow_handshakes_do_not_let_ever_more_begin():
     """Each costs CPU at both ends, so their number must follow what the node can go on to serve."""
     async with open_node(connect_timeout=600) as node:

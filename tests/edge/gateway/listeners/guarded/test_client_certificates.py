@@ -37,6 +37,7 @@ async def shown(settings: dict[str, Any], own: ssl.SSLContext) -> tuple[bytes, .
             return None
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 async def test_client_certificates_are_verified_according_to_the_mode(
     authority: Authority, settings: dict[str, Any], tmp_path: Path, version: ssl.TLSVersion

@@ -19,6 +19,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
 from tests.live.peers import eventually
 
 
+@pytest.mark.integration
 async def test_junk_and_idle_sockets_do_not_block_clients(
     authority: Authority, settings: dict[str, Any]
 ) -> None:

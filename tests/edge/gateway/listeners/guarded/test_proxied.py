@@ -121,6 +121,7 @@ async def test_proxy_headers_are_not_trusted_unless_configured() -> None:
         assert (await entered(fake_gateway, packets, listeners.tcp))[1] == "127.0.0.1"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "junk", [b"", b"PROXY ", LINE[:-2], BINARY[:20], connect_packet("c"), b"PROXY TCP4 x\r\n"]
 )

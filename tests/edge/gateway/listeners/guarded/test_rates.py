@@ -80,6 +80,7 @@ async def test_a_rate_limited_address_gets_no_tls_handshake(
         )
 
 
+@pytest.mark.integration
 async def test_a_burst_of_connections_is_paced() -> None:
     """No connection is lost; the last of six waits for four tokens, at ten per second."""
     async with open_listeners(connection_rate="2:1", ws_enabled=True) as (fake_gateway, listeners):

@@ -113,6 +113,7 @@ async def test_only_permitted_tls_versions_are_negotiated(
             assert "UNSUPPORTED_PROTOCOL" in caplog.text
 
 
+@pytest.mark.integration
 async def test_a_handshake_without_connect_is_closed(authority: Authority, settings: dict[str, Any]) -> None:
     async with open_listeners(**settings, connect_timeout=0.5) as (fake_gateway, listeners):
         async with tls_client(listeners.tls, client_context(authority)) as client:
@@ -120,6 +121,7 @@ async def test_a_handshake_without_connect_is_closed(authority: Authority, setti
         await within(fake_gateway.ends.get())
 
 
+@pytest.mark.integration
 async def test_a_slow_handshake_does_not_use_up_the_time_for_the_connect(authority, settings):
     assert ListenerSection().handshake_timeout > 25
     async with open_listeners(**settings, connect_timeout=1.0) as (fake_gateway, listeners):
@@ -140,6 +142,7 @@ async def test_a_slow_handshake_does_not_use_up_the_time_for_the_connect(authori
         await within(fake_gateway.ends.get())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("sent", [b"", b"\x16"], ids=["silent", "stalling"])
 async def test_an_overdue_handshake_gives_way_at_the_connection_limit(authority, settings, sent):
     async with open_listeners(**settings, connect_timeout=1.0, tls_max_connections=1) as (_, listeners):
