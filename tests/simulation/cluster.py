@@ -111,9 +111,9 @@ class Cluster:
         component = self.components[name]
         process = component.process = Process(name)
         process.clock_offset, component.starts = component.clock_offset, component.starts + 1
-        process.on_exit.append(partial(self._ended, component))
+        process.on_exit.append(partial(self._ended, component, process))
         # The product keeps some state for each Kafka address, which must not be shared between processes.
-        process.start(partial(self._main, component, f"kafka-of-{name}-{component.starts}:9092"))
+        process.start(partial(self._main, component, f"kafka-of-{name}-{process.pid}:9092"))
 
     def wait_ready(self, name, seconds=120.0):
         component = self.components[name]
@@ -172,7 +172,9 @@ class Cluster:
         self.crashes.append(f"{scheduler.process.name} exited with {error!r}")
         os._exit(1)
 
-    def _ended(self, component):
+    def _ended(self, component, process):
+        if process is not component.process:  # It has a successor already.
+            return
         component.is_ready = False
         if component.restart_seconds is not None:
             scheduler.call_later(component.restart_seconds, self.launch, component.name)

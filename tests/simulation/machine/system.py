@@ -17,7 +17,7 @@ _READING = 1e-6
 """Reading the monotonic clock takes time, so that no two events have the same and a busy wait ends."""
 
 real_seconds, cpu_seconds, real_exit = time.perf_counter, time.process_time, os._exit
-collect_garbage = gc.collect
+real_time, collect_garbage = time.time, gc.collect
 _entropy = random.Random(0)
 
 
@@ -36,7 +36,7 @@ def install():
     os.urandom = random._urandom = _entropy.randbytes
     # A collection could run a finalizer in any process's thread, and would take longer than a whole seed.
     gc.disable()
-    gc.collect = gc.unfreeze = lambda: None
+    gc.collect = gc.enable = gc.unfreeze = lambda: None
     reseed(0)
 
 
