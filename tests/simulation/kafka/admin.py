@@ -53,8 +53,11 @@ class AdminClient(Client):
 
     def delete_records(self, places, request_timeout=None, **_options):
         def delete(place):
-            _partition(place).delete_before(place.offset)
-            return SimpleNamespace(low_watermark=_partition(place).start)
+            partition = _partition(place)
+            if place.offset > partition.end:
+                raise failure(KafkaError.OFFSET_OUT_OF_RANGE)
+            partition.delete_before(partition.end if place.offset == _LATEST else place.offset)
+            return SimpleNamespace(low_watermark=partition.start)
 
         return self._request(places, delete, request_timeout)
 

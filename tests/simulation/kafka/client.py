@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from functools import cache
 
 from confluent_kafka import KafkaError, KafkaException
@@ -35,7 +36,7 @@ class Connection:
         self._request_at = self._answer_at = 0.0
 
     def send(self, handle, done=lambda _: None):
-        request = Request(handle, done)
+        request, self._client.used_at = Request(handle, done), scheduler.now
         self._request_at = max(self._request_at, scheduler.now + broker.latency() + self._client.delay)
         scheduler.call_at(self._request_at, self._arrive, request, False)
         return request
@@ -70,7 +71,8 @@ class Client:
         self.link = broker.links[self.process.name]
         self.delay = 0.0
         """Further seconds for each of its requests and answers."""
-        self.is_closed = False
+        self.is_closed, self.used_at = False, 0.0
+        self.label = f"{type(self).__name__} of the thread {threading.current_thread().name}"
         self._connection, self._waiters = Connection(self), Waiters()
         self.link.clients.append(self)
 

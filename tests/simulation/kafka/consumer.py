@@ -26,7 +26,6 @@ class _Cursor:
     fetch_at: int
     position: int = OFFSET_INVALID
     """After the last record or marker that the application has passed."""
-    is_paused: bool = False
     reported_end: int = -1
     began_at: int = field(init=False)
 
@@ -42,6 +41,8 @@ class Consumer(Client):
     def __init__(self, config):
         super().__init__(config)
         self._cursors = {}
+        self._paused = set()
+        """It outlasts the assignment."""
         self._queue = deque()
         """(cursor, its position afterwards, a message or None)."""
         self._fetching, self._fetch, self._is_fetch_due = Connection(self), None, False
@@ -75,19 +76,19 @@ class Consumer(Client):
 
     def seek(self, partition):
         if (old := self._cursors.get(_place(partition))) is None:
-            raise failure(KafkaError._UNKNOWN_PARTITION)
-        self._cursors[old.place] = _Cursor(old.place, partition.offset, is_paused=old.is_paused)
+            raise failure(KafkaError._STATE)
+        self._cursors[old.place] = _Cursor(old.place, partition.offset)
         self._changed()
 
     def pause(self, partitions):
+        self._paused.update(map(_place, partitions))
         for old in filter(None, map(self._cursors.get, map(_place, partitions))):
             resume_at = old.began_at if old.position == OFFSET_INVALID else old.position
-            self._cursors[old.place] = _Cursor(old.place, resume_at, old.position, is_paused=True)
+            self._cursors[old.place] = _Cursor(old.place, resume_at, old.position)
         self._changed()
 
     def resume(self, partitions):
-        for cursor in filter(None, map(self._cursors.get, map(_place, partitions))):
-            cursor.is_paused = False
+        self._paused.difference_update(map(_place, partitions))
         self._changed()
 
     def position(self, partitions):
@@ -147,7 +148,7 @@ class Consumer(Client):
         return self._membership.member_id or None
 
     def consumer_group_metadata(self):
-        return self.config["group.id"], self._membership.member_id, self._membership.generation
+        return self.config["group.id"], self._membership.identity()
 
     def close(self):
         if not self.is_closed:
@@ -179,9 +180,9 @@ class Consumer(Client):
 
     def _send_fetch(self):
         self._is_fetch_due = False
-        if self._fetch is not None or len(self._queue) >= self.config.get("queued.min.messages", 100_000):
+        if self._fetch is not None or self._is_queue_full():
             return
-        cursors = [cursor for cursor in self._cursors.values() if not cursor.is_paused]
+        cursors = [cursor for cursor in self._cursors.values() if cursor.place not in self._paused]
         if not cursors:
             return
         for cursor in cursors:
@@ -191,6 +192,13 @@ class Consumer(Client):
         offsets = {cursor.place: cursor.fetch_at for cursor in cursors}
         self._fetch = Fetch(offsets, self.config, awaits_end=awaits_end)
         self._fetching.send(self._fetch.handle, partial(self._fetched, cursors))
+
+    def _is_queue_full(self):
+        """Only the bytes of values count."""
+        if len(self._queue) >= self.config.get("queued.min.messages", 100_000):
+            return True
+        queued_bytes = sum([len(message) for _, _, message in self._queue if message is not None])
+        return queued_bytes >= self.config.get("queued.max.messages.kbytes", 65_536) * 1_000
 
     def _resolve(self, cursor):
         """Replace a logical offset. It is looked up only now, so the end may have moved since `assign`."""

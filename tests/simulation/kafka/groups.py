@@ -4,11 +4,19 @@ from __future__ import annotations
 
 import itertools
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from confluent_kafka import KafkaError
 
 from tests.simulation.machine.scheduler import scheduler
+
+
+class Identity(NamedTuple):
+    """What a consumer believes itself to be."""
+
+    member_id: str
+    instance_id: str | None
+    generation: int
 
 
 @dataclass
@@ -36,7 +44,7 @@ class Group:
     def join(self, member, answer):
         """Answers with the member id, the generation and the partitions, or with an error code."""
         if member.id and member.id not in self.members:
-            answer(KafkaError.UNKNOWN_MEMBER_ID)
+            answer(self._rejection(member.instance_id))
             return
         replaced = None if member.id else self._remove_instance(member.instance_id)
         if not member.id:
@@ -50,10 +58,10 @@ class Group:
         member.answer_join = answer
         self._rebalance()
 
-    def heartbeat(self, member_id):
+    def heartbeat(self, identity):
         """An error code, or None."""
-        if (member := self.members.get(member_id)) is None:
-            return KafkaError.UNKNOWN_MEMBER_ID
+        if (member := self.members.get(identity.member_id)) is None:
+            return self._rejection(identity.instance_id)
         member.heard_at = scheduler.now
         return KafkaError.REBALANCE_IN_PROGRESS if self.is_rebalancing else None
 
@@ -66,11 +74,11 @@ class Group:
         for member in self.members.values():
             member.heard_at = scheduler.now
 
-    def add_offsets(self, transaction, offsets, member_id, generation):
+    def add_offsets(self, transaction, offsets, identity):
         """An error code if the member is outdated (KIP-447). A consumer outside the group is not checked."""
-        if member_id and member_id not in self.members:
-            return KafkaError.UNKNOWN_MEMBER_ID
-        if member_id and generation != self.generation:
+        if identity.member_id and identity.member_id not in self.members:
+            return self._rejection(identity.instance_id)
+        if identity.member_id and identity.generation != self.generation:
             return KafkaError.ILLEGAL_GENERATION
         self._pending.setdefault(transaction, {}).update(offsets)
         transaction.offsets.append(self)
@@ -91,11 +99,23 @@ class Group:
         else:
             answer(dict(self.offsets))
 
-    def _remove_instance(self, instance_id):
+    def _rejection(self, instance_id):
+        """The error code for a member id that the group does not have."""
+        is_replaced = self._find_instance(instance_id) is not None
+        return KafkaError.FENCED_INSTANCE_ID if is_replaced else KafkaError.UNKNOWN_MEMBER_ID
+
+    def _find_instance(self, instance_id):
         for member in self.members.values():
             if instance_id is not None and member.instance_id == instance_id:
-                return self.members.pop(member.id)
+                return member
         return None
+
+    def _remove_instance(self, instance_id):
+        if (member := self._find_instance(instance_id)) is None:
+            return None
+        if member.answer_join is not None:
+            member.answer_join(KafkaError.FENCED_INSTANCE_ID)
+        return self.members.pop(member.id)
 
     def _check_session(self, member_id):
         if (member := self.members.get(member_id)) is None:

@@ -9,7 +9,7 @@ from confluent_kafka import KafkaError, TopicPartition
 
 from tests.simulation.kafka.broker import broker
 from tests.simulation.kafka.client import Connection
-from tests.simulation.kafka.groups import Member
+from tests.simulation.kafka.groups import Identity, Member
 from tests.simulation.machine.scheduler import scheduler
 
 
@@ -25,6 +25,9 @@ class Membership:
         self._topics, self._owned = [], frozenset()
         self._needs_join = self._is_joining = self._is_beating = False
         self._heard_at = 0.0
+
+    def identity(self):
+        return Identity(self.member_id, self._consumer.config.get("group.instance.id"), self.generation)
 
     def subscribe(self, topics, on_assign, on_revoke, on_lost):
         self._topics, self._on_assign, self._on_revoke, self._on_lost = topics, on_assign, on_revoke, on_lost
@@ -46,10 +49,10 @@ class Membership:
                 self._leave()
 
     def serve(self):
-        """Run the callbacks. Returns an error for the application, if there is one."""
+        """Run the callbacks, up to an error for the application, which it returns."""
         error = None
-        while self.events:
-            error = self.events[0]() or error
+        while self.events and error is None:
+            error = self.events[0]()
             self.events.popleft()  # Only now, because nothing joins while an event is pending.
         self.polled_at = scheduler.now
         if self._needs_join:
@@ -81,6 +84,9 @@ class Membership:
         if result == KafkaError.UNKNOWN_MEMBER_ID:
             self._lose()
             return
+        if result == KafkaError.FENCED_INSTANCE_ID:
+            self._fail()
+            return
         self.member_id, self.generation, assigned = result
         if self._topics:
             self._add(partial(self._apply, assigned))
@@ -104,9 +110,15 @@ class Membership:
         self.member_id, self.generation, self._needs_join = "", -1, True
         self._add(lambda: self._revoke(self._owned, self._on_lost))
 
+    def _fail(self):
+        """Another consumer has its instance id. It never joins again."""
+        self._topics = []
+        self._add(lambda: KafkaError(KafkaError._FATAL, "fenced by another static member", fatal=True))
+
     def _leave(self):
         def left(_):
-            self.member_id, self.generation = "", -1
+            if self.member_id == member_id:
+                self.member_id, self.generation = "", -1
 
         member_id = self.member_id
         self._connection.send(lambda answer: answer(self._group.leave(member_id)), left)
@@ -121,21 +133,25 @@ class Membership:
         is_polling = not self._waiters.is_empty
         if not is_polling and scheduler.now - self.polled_at > self._poll_interval:
             self._add(lambda: KafkaError(KafkaError._MAX_POLL_EXCEEDED))
+            if "group.instance.id" not in self._consumer.config:
+                self._leave()
             self._lose()
         elif scheduler.now - self._heard_at > self._session_timeout:
             self._lose()
         elif not self._is_beating:
-            self._is_beating, member_id = True, self.member_id
-            answered = partial(self._beaten, member_id, self.generation)
-            self._connection.send(lambda answer: answer(self._group.heartbeat(member_id)), answered)
+            self._is_beating, identity = True, self.identity()
+            answered = partial(self._beaten, identity)
+            self._connection.send(lambda answer: answer(self._group.heartbeat(identity)), answered)
 
-    def _beaten(self, member_id, generation, code):
+    def _beaten(self, identity, code):
         self._is_beating = False
-        if (member_id, generation) != (self.member_id, self.generation) or self._is_joining:
+        if identity != self.identity() or self._is_joining:
             return
         self._heard_at = scheduler.now
         if code == KafkaError.UNKNOWN_MEMBER_ID:
             self._lose()
+        elif code == KafkaError.FENCED_INSTANCE_ID:
+            self._fail()
         elif code == KafkaError.REBALANCE_IN_PROGRESS:
             self._join()
 

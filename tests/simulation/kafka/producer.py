@@ -15,8 +15,8 @@ from tests.simulation.kafka.client import Client, Connection, failure
 from tests.simulation.machine.scheduler import scheduler
 
 _RECORD_OVERHEAD = 36
-_TOPIC_APPEARS = 30.0
-"""`topic.metadata.propagation.max.ms`: so long a record waits for its topic."""
+"""The most that a record's framing can take. librdkafka counts that, and the broker what it really takes."""
+_LEAST_RECORD_OVERHEAD, _BATCH_OVERHEAD = 9, 61
 _REFRESH = 0.25
 
 
@@ -33,6 +33,22 @@ class _Record:
     produced_at: float
     batch: Any = None
 
+    @property
+    def bytes_in_batch(self):
+        return self.size - _RECORD_OVERHEAD + _LEAST_RECORD_OVERHEAD
+
+
+def _in_batches(records, most_bytes):
+    """A record that is larger has a batch to itself."""
+    batch, size = [], _BATCH_OVERHEAD
+    for record in records:
+        if batch and size + record.size > most_bytes:
+            yield batch
+            batch, size = [], _BATCH_OVERHEAD
+        batch.append(record)
+        size += record.bytes_in_batch
+    yield batch
+
 
 def _encoded(text):
     return text.encode() if isinstance(text, str) else text if text is None else bytes(text)
@@ -47,6 +63,10 @@ class Producer(Client):
         self._connections = defaultdict(lambda: Connection(self, is_idempotent=is_idempotent))
         """One for each partition, as if each had its own leader."""
         self._is_send_due = False
+        self._known_topics = {}
+        """The number of partitions of each topic that it has written to."""
+        self._sequence_gaps = set()
+        """The partitions that have rejected a batch of a transaction."""
         self._id = self._epoch = self._initializing = None
         self._in_transaction, self._abortable, self._is_fenced = False, None, False
         if "transactional.id" in config:
@@ -73,6 +93,8 @@ class Producer(Client):
             raise failure(KafkaError._FATAL)
         if self._id is not None and (not self._in_transaction or self._abortable):
             raise failure(KafkaError._STATE)
+        if partition >= self._known_topics.get(topic, partition + 1):
+            raise failure(KafkaError._UNKNOWN_PARTITION)
         key, value = _encoded(key), _encoded(value)
         pairs = headers.items() if isinstance(headers, dict) else headers or ()
         headers = tuple([(name, _encoded(content)) for name, content in pairs])
@@ -137,17 +159,17 @@ class Producer(Client):
         self._in_transaction = True
 
     def send_offsets_to_transaction(self, positions, group_metadata, timeout=-1):
-        group, member_id, generation = group_metadata
+        group, identity = group_metadata
         offsets = {(at.topic, at.partition): (at.offset, at.metadata) for at in positions}
-        self._check_errors()
+        self._check_in_transaction()
         self._call_coordinator(lambda: self._id.current() and None, timeout)  # AddOffsetsToTxn
         self._call_coordinator(
-            lambda: broker.groups[group].add_offsets(self._id.current(), offsets, member_id, generation),
+            lambda: broker.groups[group].add_offsets(self._id.current(), offsets, identity),
             timeout,
         )
 
     def commit_transaction(self, timeout=-1):
-        self._check_errors()
+        self._check_in_transaction()
         if self.flush(timeout):
             raise failure(KafkaError._TIMED_OUT, retriable=True)
         self._check_errors()
@@ -156,7 +178,7 @@ class Producer(Client):
 
     def abort_transaction(self, timeout=-1):
         self._abortable = None
-        self._check_errors()
+        self._check_in_transaction()
         for record in self._lingering:
             self._give_up(record, KafkaError._PURGE_QUEUE)
         self._lingering = []
@@ -170,7 +192,7 @@ class Producer(Client):
         config = self.config
         if size > config.get("message.max.bytes", 1_000_000):
             raise failure(KafkaError.MSG_SIZE_TOO_LARGE)
-        if len(self) >= config.get("queue.buffering.max.messages", 100_000):
+        if 0 < config.get("queue.buffering.max.messages", 100_000) <= len(self):  # 0 is no limit
             raise BufferError("Local: Queue full")
         if self._queued_bytes + value_bytes > config.get("queue.buffering.max.kbytes", 1 << 20) << 10:
             raise BufferError("Local: Queue full")
@@ -188,20 +210,23 @@ class Producer(Client):
             if (topic := broker.topics.get(record.topic)) is None:
                 self._await_topic(record)
                 continue
+            count = self._known_topics[record.topic] = len(topic.partitions)
             if record.partition < 0:
-                count = len(topic.partitions)
                 has_key = record.key is not None
                 record.partition = (
                     murmur2(record.key, count) if has_key else scheduler.random.randrange(count)
                 )
             batches[record.topic, record.partition].append(record)
-        for place, batch in batches.items():
-            self._send_batch(place, batch)
+        most_bytes = min(self.config.get(name, 1_000_000) for name in ("batch.size", "message.max.bytes"))
+        for place, records in batches.items():
+            for batch in _in_batches(records, most_bytes):
+                self._send_batch(place, batch)
 
     def _await_topic(self, record):
-        timeout = self.config.get("message.timeout.ms", 300_000) / 1_000 or _TOPIC_APPEARS
-        if scheduler.now - record.produced_at >= min(timeout, _TOPIC_APPEARS):
-            is_timeout = timeout < _TOPIC_APPEARS
+        appears_in = self.config.get("topic.metadata.propagation.max.ms", 30_000) / 1_000
+        timeout = self.config.get("message.timeout.ms", 300_000) / 1_000 or appears_in
+        if scheduler.now - record.produced_at >= min(timeout, appears_in):
+            is_timeout = timeout < appears_in
             self._give_up(
                 record, KafkaError._MSG_TIMED_OUT if is_timeout else KafkaError.UNKNOWN_TOPIC_OR_PART
             )
@@ -232,11 +257,16 @@ class Producer(Client):
         transaction = None if self._id is None else self._id.current()
         if transaction is not None:
             transaction.partitions[partition] = None
-        limit = int(partition.topic.settings["max.message.bytes"])
+        if place in self._sequence_gaps:
+            self._sequence_gaps.clear()  # The abort that must follow begins a new epoch.
+            return [KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER] * len(records)
+        batch_bytes = _BATCH_OVERHEAD + sum([record.bytes_in_batch for record in records])
+        if batch_bytes > int(partition.topic.settings["max.message.bytes"]):
+            if transaction is not None:
+                self._sequence_gaps.add(place)
+            return [KafkaError.MSG_SIZE_TOO_LARGE] * len(records)
         results = [
             partition.append(record.key, record.value, record.headers, record.at_ms, record.size, transaction)
-            if record.size <= limit
-            else KafkaError.MSG_SIZE_TOO_LARGE
             for record in records
         ]
         partition.notify()
@@ -277,6 +307,11 @@ class Producer(Client):
             self._is_fenced = True
         elif self._id is not None:
             self._abortable = self._abortable or code
+
+    def _check_in_transaction(self):
+        self._check_errors()
+        if not self._in_transaction:
+            raise failure(KafkaError._STATE)
 
     def _check_errors(self):
         if self._is_fenced:
