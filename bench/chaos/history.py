@@ -25,6 +25,14 @@ CLOSED = "closed by the gateway or a keep-alive timeout"
 OVERFLOWED = f"{CLOSED} (0x97)"
 """How the gateway ends an MQTT 5 client's clean session whose queue is full."""
 GIVEN_UP = "given up before the CONNACK"
+ANSWERS = CONNACK, SUBACK, PUBACK, MESSAGE, SHARED = (
+    "CONNACK",
+    "SUBACK",
+    "PUBACK",
+    "message",
+    "shared message",
+)
+"""What a bystander waits for."""
 
 _PAYLOAD_BYTES = 68
 
@@ -76,12 +84,15 @@ class Message:
     delay: int = 0
     """The seconds after `$delayed/`; 0 for an ordinary message."""
     acknowledged_at: float = NEVER
+    """At QoS 0, when a later publish of the same connection was acknowledged."""
     rejection: int | None = None
     """The reason code of a negative acknowledgement."""
     spooled_by: str | None = None
     """The node that acknowledged it, if that one does so from its spool."""
     delivered_at: float = NEVER
     """When the first subscriber received it from the router, and not as a retained copy."""
+    expiry: int = 0
+    """Its Message Expiry Interval in seconds; 0 if it has none."""
 
     def __str__(self) -> str:
         return f"{self.topic}#{self.number}"
@@ -136,6 +147,10 @@ class Connection:
     will: Message | None = None
     user: str | None = None
     """In a run that checks presence, its user name, which no other connection has."""
+    has_clean_start: bool = False
+    """Whether it begins a persistent session in place of an earlier one."""
+    bad_packet_at: float = NEVER
+    """When the client sent a packet for which the broker must close it."""
 
 
 @dataclass(slots=True)
@@ -151,7 +166,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """A PUBLISH that a client received, and acknowledged at once."""
+    """A PUBLISH that a client received, and usually acknowledged at once."""
 
     topic: str
     number: int
@@ -164,6 +179,8 @@ class Arrival:
     dup: bool = False
     pause: float = 0.0
     """The seconds for which the client then read nothing."""
+    is_forgotten: bool = False
+    """Whether the client never sent its PUBACK."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +199,7 @@ class PresenceArrival:
 
 @dataclass
 class Session:
-    """A persistent client's whole run, or one connection of a clean client. The lists are in the order of time."""
+    """A persistent session, or one connection of a clean client. The lists are in the order of time."""
 
     client: str
     is_persistent: bool
@@ -191,11 +208,18 @@ class Session:
     arrivals: list[Arrival] = field(default_factory=list)
     receive_maximum: int | None = None
     is_application: bool = False
+    discarded_at: float = NEVER
+    """When a persistent session that its client has given up was gone, at the latest."""
+
+    @property
+    def is_lasting(self) -> bool:
+        """Whether it is persistent, and its client never gives it up."""
+        return self.is_persistent and self.discarded_at == NEVER
 
     @property
     def ended_at(self) -> float:
-        """When the client left a clean session."""
-        return NEVER if self.is_persistent else self.connections[-1].ended_at
+        """When the client left it for good."""
+        return NEVER if self.is_lasting else self.connections[-1].ended_at
 
     def receiver(self, arrival: Arrival) -> str:
         """Who received a message, where and when."""
@@ -220,6 +244,18 @@ class Failure:
     def reaches(self, start: float, end: float) -> bool:
         """Whether it or its aftermath overlaps a period."""
         return self.began_at <= end and start <= self.over_at
+
+
+@dataclass
+class Wait:
+    """A bystander's wait for one answer. It is a new clean client, whose topics and share group are its own."""
+
+    client: str
+    node: str
+    answer: str
+    """One of `ANSWERS`."""
+    began_at: float
+    ended_at: float = NEVER
 
 
 @dataclass
@@ -259,6 +295,8 @@ class History:
     """In the order of time; None if the run does not check them."""
     publishers: dict[str, str] = field(default_factory=dict)
     """By topic, the persistent client that publishes it."""
+    waits: list[Wait] | None = None
+    """Those of bystanders; None if the run has none."""
 
     def window(self, session: Session) -> int:
         """The most messages that a session can have been sent without having acknowledged them."""

@@ -138,6 +138,8 @@ class PublisherPlan(ClientPlan):
     """The share of its messages that have RETAIN."""
     delay: int = 0
     """Seconds for `$delayed/`."""
+    expiry: int = 0
+    """The Message Expiry Interval in seconds, which needs MQTT 5."""
 
 
 @dataclass(frozen=True)
@@ -162,7 +164,7 @@ def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan
     plans = [_in_namespace(options, plan) for plan in _plans(options, nodes)]
     for name, number in _TWINS.items():
         plans += [
-            twin for plan in plans if plan.name == name + options.namespace for twin in _twins(plan, number)
+            twin for plan in plans if plan.name == name + options.namespace for twin in twins(plan, number)
         ]
     if options.presence:
         name = _witness(options, f"presence{options.namespace}")
@@ -170,7 +172,7 @@ def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan
     return plans
 
 
-def _twins(plan: ClientPlan, number: int) -> Iterator[ClientPlan]:
+def twins(plan: ClientPlan, number: int) -> Iterator[ClientPlan]:
     """Further clients in its partition of the persisted log, so that they share its lists of recipients."""
     partition = partition_of(plan.name.encode(), _PARTITIONS)
     names = (plan.name.replace("-", f"-twin{index}-", 1) for index in count())

@@ -23,6 +23,7 @@ from bench.chaos.history import (
 )
 from bench.chaos.plan import V5, WILLS, ClientPlan
 from edge.client import Client, ConnectionLostError, new_session
+from edge.mqtt.inflight import Session as Flows
 from edge.mqtt.packets import Connect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 
@@ -204,7 +205,7 @@ class Roamer:
             wills = self._history.wills[self._will_topic]
             connection.will = Message(self._will_topic, len(wills), 2, connection.opened_at, [node])
             wills.append(connection.will)
-        if self.plan.is_persistent and self._session.connections:
+        if self._session.is_lasting and self._session.connections:
             self._session.connections.append(connection)
         else:
             self._session = self._new_session(connection)
@@ -221,6 +222,9 @@ class Roamer:
             receive_maximum=plan.receive_maximum,
             is_application=plan.is_application,
         )
+
+    def _new_client(self, packet: Connect, flows: Flows | None) -> Client:
+        return Client(packet, self._receive, flows)
 
     def _connect_packet(self, connection: Connection, keep_alive: int) -> Connect:
         return connect_packet(self.plan, keep_alive, connection.will, self._context.password, connection.user)
@@ -241,7 +245,7 @@ class Roamer:
     async def _open(self, connection: Connection) -> Client:
         keep_alive = self._choice.choice((0, 5))  # Only some clients detect a frozen gateway.
         flows = self._flows if self.plan.is_persistent else None
-        client = self._latest = Client(self._connect_packet(connection, keep_alive), self._receive, flows)
+        client = self._latest = self._new_client(self._connect_packet(connection, keep_alive), flows)
         await self._dial(client, connection)
         await await_connack(client, self._timeout())
         return client

@@ -16,6 +16,7 @@ from contracts.presence_record import PresenceChange, topic_of
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.inflight import Delivery
 from edge.mqtt.packets import Publish, Subscription
+from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 
 _BURST = 2
@@ -40,6 +41,8 @@ class Publisher(Roamer):
         self._history.publishers.update({topic: plan.name for topic, _ in plan.topics})
         self._retaining = context.options.random(f"{plan.name} retains")
         self._in_flight: dict[asyncio.Future[int], Message] = {}
+        self._unconfirmed: list[Message] = []
+        """What the current connection has sent at QoS 0, after the last publish that was acknowledged."""
         self._unprepared: Client | None = None
         """It resends with its CONNACK, so on a busy loop an answer can precede `_prepare`."""
 
@@ -67,13 +70,18 @@ class Publisher(Roamer):
         # A topic with retained values begins with one.
         retain = (self._retaining.random() if messages else 0) < self.plan.retained
         message = Message(topic, len(messages), qos, self._timeline.now(), [self.node], retain, delay)
+        message.expiry = self.plan.expiry
+        name = f"$delayed/{delay}/{topic}" if delay else topic
+        properties = Properties(message_expiry_interval=message.expiry) if message.expiry else NO_PROPERTIES
         try:
-            done = self.client.publish(
-                f"$delayed/{delay}/{topic}" if delay else topic, message.payload, qos, retain
-            )
+            done = self.client.publish(name, message.payload, qos, retain, properties)
         except ConnectionLostError:
             return False
         messages.append(message)
+        if qos == 0:
+            self._unconfirmed.append(message)
+            self._record(f"sent {message} at QoS 0")
+            return True
         self._in_flight[done] = message
         *_, flow = self._flows.outbound.unfinished()
         self._record(f"sent {message} id={flow.packet_id} retain={retain:d}")
@@ -81,7 +89,7 @@ class Publisher(Roamer):
         return True
 
     async def _dial(self, client: Client, connection: Connection) -> None:
-        self._unprepared = client
+        self._unprepared, self._unconfirmed = client, []
         await super()._dial(client, connection)
 
     async def _prepare(self, client: Client, _session_present: bool) -> None:
@@ -104,6 +112,9 @@ class Publisher(Roamer):
             message.rejection = reason
             return
         message.acknowledged_at = self._timeline.now()
+        # A client's packets take effect in order (I15).
+        while self._unconfirmed and self._unconfirmed[0].sent_at < message.sent_at:
+            self._unconfirmed.pop(0).acknowledged_at = message.acknowledged_at
         if message.qos in self._history.nodes[node].spools:
             message.spooled_by = node
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 
 from admin.errors import AdminError
 from bench.chaos.context import RunContext, StuckError, until
@@ -24,12 +24,21 @@ _CLIENTS: dict[type[ClientPlan], type[Roamer]] = {
 }
 
 
+def client_of(context: RunContext, plan: ClientPlan) -> Roamer:
+    """The client that follows a plan."""
+    return _CLIENTS[type(plan)](context, plan)
+
+
 class Workload:
     """Fills the context's history."""
 
-    def __init__(self, context: RunContext) -> None:
-        plans = client_plans(context.options, context.history.nodes)
-        self.clients = [_CLIENTS[type(plan)](context, plan) for plan in plans]
+    def __init__(self, context: RunContext, clients: Sequence[Roamer] | None = None) -> None:
+        """Without `clients`, it has those that the options ask for."""
+        if clients is None:
+            clients = [
+                client_of(context, plan) for plan in client_plans(context.options, context.history.nodes)
+            ]
+        self.clients = clients
         self._publishers = [client for client in self.clients if isinstance(client, Publisher)]
         self._context = context
         self._timeline = context.timeline

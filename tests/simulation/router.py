@@ -39,7 +39,7 @@ class Generation:
     """One query, which routes from some offsets on until it is stopped or meets a fence."""
 
     def __init__(self, kafka, plan, offsets):
-        self.plan, self.ended = plan, threading.Event()
+        self.plan, self.began, self.ended = plan, threading.Event(), threading.Event()
         threading.Thread(target=self._run, args=(kafka, offsets), name="generation").start()
 
     def _run(self, kafka, offsets):
@@ -47,6 +47,7 @@ class Generation:
         producer, source = new_producer(kafka, _PRODUCER), self.plan.topics.publishes
         with closing(new_consumer(kafka, _CONSUMER)) as consumer, suppress(StaleTableError):
             consumer.assign([TopicPartition(source, number, offset) for number, offset in offsets.items()])
+            self.began.set()
             while not self.ended.is_set():
                 batch = poll_batch(consumer, 500, 1.0)
                 for record in batch.records if batch and not self.ended.is_set() else ():
@@ -97,7 +98,8 @@ class Router:
         self._append(POSITIONS, typed_json.dump(position))
         if tuple(self._offsets.ends(self._topics.subscriptions).values()) != versions:
             self._current = self._start(proven)
-            time.sleep(_PLANNING[0] + scheduler.random.uniform(*_OVERLAP))
+            self._current.began.wait()
+            time.sleep(scheduler.random.uniform(*_OVERLAP))
             current.ended.set()
 
     def _start(self, offsets):

@@ -7,10 +7,11 @@ from collections.abc import Iterable
 
 from bench.chaos.history import History
 from bench.chaos.verdict.backup import check_backup
+from bench.chaos.verdict.bystanders import check_bystanders
 from bench.chaos.verdict.cases import Case, Guarantee, Row, Verdict
 from bench.chaos.verdict.ceiling import Ceiling
 from bench.chaos.verdict.connections import check_sessions, check_wills
-from bench.chaos.verdict.deliveries import check_acknowledgements, check_deliveries
+from bench.chaos.verdict.deliveries import check_acknowledgements, check_deliveries, check_refusals
 from bench.chaos.verdict.drops import check_drops
 from bench.chaos.verdict.duplicates import check_duplicates
 from bench.chaos.verdict.excuses import Cause
@@ -26,6 +27,7 @@ __all__ = ["Guarantee", "Verdict", "judge"]
 
 _CHECKS = (
     check_acknowledgements,
+    check_refusals,
     check_deliveries,
     check_losses,
     check_duplicates,
@@ -37,6 +39,7 @@ _CHECKS = (
     check_waits,
     check_presence,
     check_backup,
+    check_bystanders,
 )
 
 
@@ -46,6 +49,7 @@ def judge(history: History) -> Verdict:
         Guarantee.BACKUP: bool(history.backup and history.backup.restored),
         Guarantee.PRESENCE: history.presence is not None,
         Guarantee.DROPS: history.drops is not None,
+        Guarantee.BYSTANDERS: history.waits is not None,
     }
     rows, used = {one: Row() for one in Guarantee if applies.get(one, True)}, Counter[Cause]()
     ceiling = Ceiling()

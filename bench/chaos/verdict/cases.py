@@ -12,7 +12,7 @@ from bench.chaos.verdict.excuses import Cause, Excuse
 
 
 class Guarantee(StrEnum):
-    """The rows of the table in docs/guarantees.md, what docs/backup.md promises, and that drops are counted."""
+    """The rows of the table in docs/guarantees.md, what docs/backup.md promises, I23, and that faults stay local."""
 
     ACKNOWLEDGEMENTS = "Acknowledgements"
     SUBSCRIPTIONS = "Subscriptions"
@@ -25,6 +25,7 @@ class Guarantee(StrEnum):
     PRESENCE = "Presence"
     BACKUP = "Backup"
     DROPS = "Counted drops"
+    BYSTANDERS = "Bystanders"
 
 
 class Case(NamedTuple):

@@ -27,7 +27,7 @@ def at_node(evidence: Evidence, excuse: Excuse, failure: Failure, client: str) -
 
 
 def check_sessions(evidence: Evidence) -> Iterator[Case]:
-    """Only a persistent session is resumed, and always."""
+    """Only a persistent session is resumed, and always, unless its client asks for a new one."""
     history = evidence.history
     connack = Case(Guarantee.SESSIONS, "Session Present")
     for session in history.sessions:
@@ -35,7 +35,7 @@ def check_sessions(evidence: Evidence) -> Iterator[Case]:
             name = f"the connection of {session.client}@{one.node} at {one.opened_at:.1f} s"
             # Before the traffic begins, a new session may so far exist only at a spooling edge.
             if history.began_at < one.accepted_at < NEVER:
-                is_right = one.session_present == session.is_persistent
+                is_right = one.session_present == (session.is_persistent and not one.has_clean_start)
                 yield connack if is_right else connack.violated(f"{name} got the wrong Session Present")
 
 

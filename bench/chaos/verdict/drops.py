@@ -81,7 +81,8 @@ def _surplus(evidence: Evidence, queue: Queue, lost: int) -> Iterator[Cause]:
 def _check_clean_sessions(evidence: Evidence) -> Iterator[Case]:
     """An overflow drops a full queue. Any end can drop what the client had not received."""
     queued = evidence.history.limits.queued
-    ended = [one for one in evidence.subscribers if one.session.ended_at < NEVER]
+    clean = [one for one in evidence.subscribers if not one.session.is_persistent]
+    ended = [one for one in clean if one.session.ended_at < NEVER]
     unreceived = [_unreceived(evidence, one) for one in ended]
     overflowed = [
         one.session for one in ended if not one.is_member and one.session.connections[0].end == OVERFLOWED
@@ -118,7 +119,7 @@ def _check_clean_members(evidence: Evidence, excused: Mapping[Cause, int]) -> It
     losses = [Loss(cause.event, cause.at, count) for cause, count in left]
     on_lost_nodes = sum(count for cause, count in excused.items() if cause.excuse == Excuse.MEMBER_LOST)
     surplus = [
-        Cause.of_end(Excuse.COUNTED_UNACKNOWLEDGED, one, one.connections[0], _just_received(evidence, one))
+        Cause.of_end(Excuse.COUNTED_UNACKNOWLEDGED, one, one.connections[-1], _just_received(evidence, one))
         for group in evidence.groups
         for one in group.members
         if one.ended_at < NEVER

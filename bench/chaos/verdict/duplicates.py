@@ -62,6 +62,9 @@ def resent_to(evidence: Evidence, subscriber: Subscriber, earlier: Copy, copy: C
     """Why a session may be sent an earlier copy again. No failover excuses that on one connection (I4)."""
     if earlier.connection is copy.connection or (earlier.arrival.qos, copy.arrival.qos) != (1, 1):
         return []
+    if earlier.arrival.is_forgotten:
+        event = f"the PUBACK that {copy.member.receiver(earlier.arrival)} forgot"
+        return [Cause(Excuse.FORGOTTEN, event, earlier.arrival.at, 1)]
     clock, times = subscriber.deadlines.clock, (earlier.arrival.at, copy.arrival.at)
     return unacknowledged(evidence.history, evidence.health, clock, copy.member, earlier.connection, times)
 

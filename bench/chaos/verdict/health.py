@@ -6,7 +6,7 @@ Every deadline of the verdict is measured in it.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import cached_property
 from operator import attrgetter
 
@@ -107,8 +107,13 @@ class Health:
 
     def of_all(self, sessions: Iterable[Session]) -> Clock:
         """The clock for what any edge, and any of these sessions, can hold up."""
-        stops = [stop for session in sessions for stop in self.of(session).stops]
+        stops = [stop for session in sessions for stop in self._stops_while_it_exists(session)]
         return Clock([*self.cluster.stops, *self._edges, *stops])
+
+    def _stops_while_it_exists(self, session: Session) -> Iterator[Period]:
+        begins_at = session.connections[0].opened_at if session.connections[0].has_clean_start else 0
+        for start, end in self.of(session).stops:
+            yield Period(max(start, begins_at), min(end, session.discarded_at))
 
     def ready_at(self, message: Message) -> float:
         """When the cluster has a message, and its delay is over. An edge's outage holds up its spool and its writes."""

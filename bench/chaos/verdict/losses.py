@@ -45,7 +45,9 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
     )
     for number, until in held_until.items():
         case, message, arrival = routed if number in firsts else kept, messages[number], received.get(number)
-        if is_deliverable(message, deadlines.clock, until):
+        if is_deliverable(message, deadlines.clock, until) and not _may_have_expired(
+            evidence, subscriber, message
+        ):
             case = case._replace(deliverable_to=subscriber.session.client)
         if arrival and not deadlines.is_late(message, min(arrival.at, until)):
             yield case
@@ -68,16 +70,30 @@ def _check_absent(
     due_at = min(reception.overtaken_at(message, 1), deadlines.due_at(message))
     until = min(due_at, deadlines.in_transit_until(message))
     causes: list[Cause] = []
-    if 0 in reception.levels(message.sent_at, due_at):
+    if message.qos == 0 or 0 in reception.levels(message.sent_at, due_at):
         overtaken_at = _released_at(session, reception.overtaken_at(message, 0)) + _OVERTAKING
         due_at = min(overtaken_at, _released_at(session, deadlines.due_at(message)))
         until = min(due_at, _released_at(session, deadlines.in_transit_until(message)))
         causes += _losing_qos_0(evidence, subscriber, message, until)
     if held_until < until:
         causes.insert(0, subscriber.release(held_until, deadlines.exposed(held_until, held_until)))
+    if _may_have_expired(evidence, subscriber, message):
+        causes.append(
+            Cause(Excuse.EXPIRED, f"the expiry of {message}, for {session.client}", message.sent_at, 1)
+        )
     if not causes:
         causes = subscriber.queue.dropping(appended_from(message), message.routed_at, due_at)
     return case.violated(f"{message.described} is missing for {session.client}", due_at).unless(*causes)
+
+
+def _may_have_expired(evidence: Evidence, subscriber: Subscriber, message: Message) -> bool:
+    """It cannot if its publisher's node and its receiver were ready for all of its life."""
+    if not message.expiry:
+        return False
+    is_held_up = evidence.health.ready_at(message) > message.acknowledged_at
+    return is_held_up or not subscriber.deadlines.clock.runs(
+        message.sent_at, message.sent_at + message.expiry
+    )
 
 
 def _losing_qos_0(

@@ -95,8 +95,12 @@ def _check_causes(
             yield case.violated(f"{arrival} names no connection of {change.client_id}")
             continue
         session, connection = by_user[change.user]
-        if change.state == ENDED and connection.opened_at > history.began_at:
-            yield case.violated(f"{arrival}, although no persistent session ends in a run")
+        if (
+            change.state == ENDED
+            and connection.opened_at > history.began_at
+            and not _may_end(session, connection)
+        ):
+            yield case.violated(f"{arrival}, although its session lasts")
         elif change.state == OFFLINE and arrival.at < connection.ended_at:
             causes = _closing(evidence, clock, session, connection, arrival.at)
             yield case.violated(f"{arrival}, although the client stayed connected").unless(*causes)
@@ -104,6 +108,12 @@ def _check_causes(
             yield case.violated(f"{arrival} was due at {due_at:.1f} s")
         else:
             yield case
+
+
+def _may_end(session: Session, connection: Connection) -> bool:
+    """A client repeats its Clean Start until it gets a CONNACK, which ends what the first attempt has begun."""
+    is_repeated = connection.has_clean_start and connection.accepted_at == NEVER
+    return is_repeated or session.discarded_at < NEVER
 
 
 def _due_at(clock: Clock, connection: Connection, state: str) -> float:

@@ -120,7 +120,7 @@ class Queue:
     def _absences(self) -> list[Period]:
         present = []
         for session in self.sessions:
-            unsubscribed = outside(held(session.changes, NEVER)) if self._group else []
+            unsubscribed = outside(held(session.changes, session.ended_at)) if self._group else []
             present += outside([*self._health.unattended(session), *unsubscribed])
         return outside(present)
 
@@ -132,12 +132,17 @@ class Queue:
                 yield from self._entries_of(message, times, self._deadlines.due_at(message))
 
     def _own_entries(self, reception: Reception) -> Iterator[Entry]:
-        times = defaultdict(list)
+        times, forgotten = defaultdict(list), set()
         for arrival in reception.live:
-            times[arrival.number].append(arrival.at)
-        for message in reception.messages:
+            if arrival.is_forgotten:
+                forgotten.add(arrival.number)
+            else:
+                times[arrival.number].append(arrival.at)
+        for message in (message for message in reception.messages if message.qos):
             arrived, gone_at = times[message.number], self._deadlines.due_at(message)
-            if not arrived and message.max_copies == 1:
+            if message.number in forgotten:  # It stays in the queue, however many others pass it.
+                gone_at = NEVER
+            elif not arrived and message.max_copies == 1:
                 gone_at = min(gone_at, reception.overtaken_at(message, 1))
             if arrived or max(reception.levels(message.sent_at - _ROUTED_ON, message.routed_at)) > 0:
                 yield from self._entries_of(message, arrived, gone_at)

@@ -29,7 +29,7 @@ def check_shares(evidence: Evidence) -> Iterator[Case]:
     dispatching = evidence.health.of_all(())
     for group in evidence.groups:
         copies, persistent = copies_of(group.members), [one for one in group.members if one.is_persistent]
-        periods = [period for one in persistent for period in held(one.changes, NEVER)]
+        periods = [period for one in persistent for period in held(one.changes, one.ended_at)]
         since = min((start for start, end in periods if end == NEVER), default=NEVER)
         for topic, messages in evidence.history.published.items():
             for message in messages if covers(group.name, topic) else ():
@@ -98,7 +98,7 @@ def _dispatched_again(
 def _ending_with_members(
     evidence: Evidence, group: Group, message: Message, copies: Copies, dispatching: Clock
 ) -> Iterator[Cause]:
-    """The clean members that may have had a message when they or their nodes went."""
+    """The members that may have had a message when their sessions ended or their nodes went."""
     history, sent_at = evidence.history, message.sent_at
     later = (
         copies.get((message.topic, one.number))
@@ -112,7 +112,7 @@ def _ending_with_members(
     until = max([until, *(one.over_at for one in delays if one.reaches(sent_at, until))])
     until = min(until, dispatching.after(evidence.health.ready_at(message), DUE))
     ended = [one for one in group.members if one.ended_at < NEVER and one.connections[-1].opened_at <= until]
-    for member in ended:
+    for member in (member for member in ended if message.qos == 2 or not member.is_persistent):
         connection = member.connections[-1]
         for failure in evidence.health.outages(sent_at, until, connection.node):
             if failure.reaches(connection.opened_at, connection.ended_at + RECENT):

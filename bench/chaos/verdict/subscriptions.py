@@ -8,6 +8,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import cache, cached_property
 from itertools import product
 
@@ -107,15 +108,34 @@ def receptions(history: History, session: Session) -> Iterator[Reception]:
 
 
 def share_groups(history: History) -> dict[str, list[Session]]:
-    """By shared filter, the sessions of its members, which must have no other filter.
+    """By shared filter, the sessions of its members. A member's other filters must be shared, and match other topics.
 
-    A group that only one client ever joins is left out, so the stricter rules of an ordinary subscription apply to it.
+    If a client has a single group and is alone in it, that is left out, so the stricter rules of an ordinary
+    subscription apply to it.
     """
-    groups = defaultdict(list)
+    groups, of_several = defaultdict(list), set()
     for session in history.sessions:
-        if session.changes and parse_share(session.changes[0].filter):
+        if not session.changes or not parse_share(session.changes[0].filter):
+            continue
+        filters = dict.fromkeys(change.filter for change in session.changes)
+        if len(filters) == 1:
             groups[session.changes[0].filter].append(session)
-    return {name: members for name, members in groups.items() if len({one.client for one in members}) > 1}
+            continue
+        of_several.update(filters)
+        for filter in filters:
+            groups[filter].append(_part_in(session, filter))
+    return {
+        name: members
+        for name, members in groups.items()
+        if name in of_several or len({member.client for member in members}) > 1
+    }
+
+
+def _part_in(session: Session, filter: str) -> Session:
+    """A session as if it had only this filter."""
+    changes = [change for change in session.changes if change.filter == filter]
+    arrivals = [arrival for arrival in session.arrivals if covers(filter, arrival.topic)]
+    return replace(session, changes=changes, arrivals=arrivals)
 
 
 def share_members(history: History) -> set[str]:

@@ -1,0 +1,259 @@
+"""What goes wrong in a seed. A fault is a coroutine function that takes a `Stage`, and returns once it is lifted."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Callable
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from functools import partial
+
+from bench.chaos.context import until
+from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
+from tests.simulation import retention, store
+from tests.simulation.kafka.broker import broker
+from tests.simulation.machine.event_loop import send_signal
+from tests.simulation.machine.scheduler import scheduler
+
+_DURATIONS = ((0.2, 2.0), (2.0, 8.0), (8.0, 18.0))
+"""Seconds below, around and beyond a session timeout or a lease."""
+_TAKEOVER = (1.0, 4.0)
+"""Seconds after which a standby router starts."""
+_IN_USE = 2.0
+"""A Kafka client that has made a request within so many seconds is worth slowing down."""
+
+
+@dataclass(frozen=True)
+class Fault:
+    inject: Callable
+    weight: float = 1.0
+    is_possible: Callable = lambda _layout: True
+
+
+FAULTS, BACKGROUND = {}, {}
+
+
+def fault(weight=1.0):
+    def register(inject):
+        FAULTS[inject.__name__] = Fault(inject, weight)
+        return inject
+
+    return register
+
+
+def node_fault(inject):
+    """It becomes two faults: one for the nodes with a coordinator, and one for remote edges."""
+    name = inject.__name__
+    FAULTS[f"{name}_gateway"] = Fault(partial(inject, role=GATEWAY), weight=2.0)
+    FAULTS[f"{name}_edge"] = Fault(partial(inject, role=EDGE), is_possible=lambda layout: layout.edges > 0)
+    return inject
+
+
+def background(run):
+    BACKGROUND[run.__name__] = run
+    return run
+
+
+class Stage:
+    """What faults act on, and where they are recorded."""
+
+    def __init__(self, context, cluster, clients):
+        self.context, self.cluster, self.random = context, cluster, context.options.random("faults")
+        self._clients = clients
+
+    def node(self, role):
+        cluster = self.cluster
+        return self.random.choice(
+            cluster.edges if role == EDGE else [*cluster.gateways, *cluster.coordinators]
+        )
+
+    def process(self, name):
+        return self.cluster.components[name].process
+
+    @asynccontextmanager
+    async def failing(self, role, name, how, *, only_delays=False):
+        """Record a fault, until the cluster works again. With `only_delays`, it excuses no loss or duplicate."""
+        timeline, history = self.context.timeline, self.context.history
+        failure = Failure(role, name, timeline.now())
+        (history.stalls if only_delays else history.failures).append(failure)
+        timeline.announce(f"FAULT {name} {how}")
+        yield
+        timeline.announce(f"FAULT {name} is left alone again")
+        async with self.context.expecting(f"the cluster to recover from the fault of {name}"):
+            await until(lambda: all(component.is_ready for component in self.cluster.components.values()))
+            await self._new_delivery()
+        failure.ended_at = timeline.now()
+        timeline.announce(f"FAULT {name} is over")
+
+    async def hold(self, node=None):
+        """Let a fault last, while most of a node's clients lose their patience and move."""
+        seconds = self.random.uniform(*self.random.choice(_DURATIONS))
+        await asyncio.sleep(patience := self.random.uniform(0, min(seconds, 2.0)))
+        for client in self._clients:
+            if client.is_ready and client.node == node and self.random.random() < 0.6:
+                client.move()
+        await asyncio.sleep(seconds - patience)
+
+    async def busy_moment(self, name):
+        """Soon after a process has sent a request to Kafka. A random moment would find most of them idle."""
+        clients, since = broker.links[name].clients, scheduler.now
+        for _ in range(500):
+            await asyncio.sleep(self.random.uniform(0, 0.004))
+            if any(client.used_at > since and hasattr(client, "produce") for client in clients):
+                return
+
+    async def _new_delivery(self):
+        topics, since = self.context.history.published.values(), self.context.timeline.now()
+
+        def is_delivered(messages):
+            return any(
+                message.sent_at > since and message.delivered_at < NEVER for message in messages[-200:]
+            )
+
+        await until(lambda: not topics or any(map(is_delivered, topics)))
+
+
+@contextmanager
+def _frozen(process):
+    process.freeze()
+    yield
+    process.resume()
+
+
+@asynccontextmanager
+async def _cut_off(stage, name):
+    link, is_stall = broker.links[name], stage.random.random() < 0.5
+    stage.context.timeline.announce(f"FAULT {name}'s connections {'stall' if is_stall else 'are reset'}")
+    link.stalls, link.resets = int(is_stall), int(not is_stall)
+    yield
+    link.stalls = link.resets = 0
+    link.release()
+
+
+@node_fault
+async def kill(stage, role):
+    component = stage.cluster.components[name := stage.node(role)]
+    component.restart_seconds = stage.random.choice((0.2, 3.0, 12.0))
+    await stage.busy_moment(name)
+    async with stage.failing(role, name, "is killed"):
+        component.process.kill()
+
+
+@node_fault
+async def restart(stage, role):
+    process = stage.process(name := stage.node(role))
+    async with stage.failing(role, name, "gets SIGTERM", only_delays=True):
+        send_signal(process, signal.SIGTERM)
+        async with stage.context.expecting(f"{name} to stop"):
+            await until(lambda: process.is_dead)
+
+
+@node_fault
+async def freeze(stage, role):
+    await stage.busy_moment(name := stage.node(role))
+    async with stage.failing(role, name, "is frozen"):
+        with _frozen(stage.process(name)):
+            await stage.hold(name)
+
+
+@node_fault
+async def cut_off(stage, role):
+    await stage.busy_moment(name := stage.node(role))
+    async with stage.failing(role, name, "is cut off from Kafka"), _cut_off(stage, name):
+        await stage.hold(name)
+
+
+@fault(weight=4.0)
+async def slow_kafka_client(stage):
+    """One reader or writer falls behind all others of its node."""
+    role = EDGE if stage.cluster.edges and stage.random.random() < 0.25 else GATEWAY
+    name = stage.node(role)
+    clients = [client for client in broker.links[name].clients if not client.is_closed]
+    busy = [client for client in clients if client.used_at > scheduler.now - _IN_USE] or clients
+    slow, delay = stage.random.choice(busy), stage.random.choice((0.1, 0.3, 0.8))
+    async with stage.failing(role, name, f"has a slow {slow.label}, by {delay} s each way", only_delays=True):
+        slow.delay = delay
+        await asyncio.sleep(stage.random.uniform(5.0, 15.0))
+        slow.delay = 0.0
+
+
+@fault(weight=2.0)
+async def kafka_outage(stage):
+    is_crash = stage.random.random() < 0.5
+    async with stage.failing(KAFKA, "kafka", "is down" if is_crash else "is frozen"):
+        broker.is_down, broker.is_frozen = is_crash, not is_crash
+        await stage.hold()
+        broker.recover()
+
+
+@fault(weight=3.0)
+async def store_outage(stage):
+    is_crash = stage.random.random() < 0.5
+    async with stage.failing(STORE, "store", "is down" if is_crash else "is frozen"):
+        store.server.is_down, store.server.is_frozen = is_crash, not is_crash
+        await stage.hold()
+        store.server.recover()
+
+
+@fault()
+async def kill_sink(stage):
+    async with stage.failing(SINK, "sink", "is killed"):
+        stage.process("sink").kill()
+
+
+@fault(weight=2.0)
+async def kill_router(stage):
+    stage.cluster.components["router"].restart_seconds = stage.random.uniform(*_TAKEOVER)
+    await stage.busy_moment("router")
+    async with stage.failing(ROUTER, "router", "is killed"):
+        stage.process("router").kill()
+
+
+@fault(weight=2.0)
+async def replace_router(stage):
+    """A standby takes over. The former router returns with its old table, and routes until it notices."""
+    former = stage.process("router")
+    await stage.busy_moment("router")
+    async with stage.failing(ROUTER, "router", "is frozen, and a standby takes over"):
+        with _frozen(former):
+            await asyncio.sleep(stage.random.uniform(*_TAKEOVER))
+            stage.cluster.launch("router")
+            await stage.hold()
+        if stage.random.random() < 0.5:  # The standby is the one that yields, and the former router stays.
+            await asyncio.sleep(stage.random.uniform(0, 1.0))
+            former, stage.cluster.components["router"].process = stage.process("router"), former
+        else:
+            await asyncio.sleep(stage.random.uniform(*_TAKEOVER))
+        former.kill()
+
+
+@background
+async def lagging_sink(stage, random):
+    while True:
+        await asyncio.sleep(random.uniform(0, 10.0))
+        stage.context.timeline.announce("FAULT the sink pauses")
+        with _frozen(stage.process("sink")):
+            await asyncio.wait(
+                [asyncio.ensure_future(stage.context.draining.wait())], timeout=random.uniform(3, 20)
+            )
+        stage.context.timeline.announce("FAULT the sink continues")
+        if stage.context.draining.is_set():
+            return
+
+
+@background
+async def short_retention(stage, random):
+    age = random.choice((2.0, 10.0))
+    while True:
+        await asyncio.sleep(random.uniform(0.5, 3.0))
+        retention.clean_up(stage.cluster.topics, age)
+
+
+@background
+async def skewed_clocks(stage, random):
+    """An edge's clock may be wrong by any amount, and jump. The others must be synchronized."""
+    for name, component in stage.cluster.components.items():
+        most = random.choice((2.0, 86_400.0)) if name in stage.cluster.edges else 0.1
+        component.clock_offset = component.process.clock_offset = random.uniform(-most, most)
+        stage.context.timeline.record(f"{name}'s clock is set by {component.clock_offset:+.2f} s")

@@ -1,0 +1,256 @@
+"""What clients do in a seed. A feature is a function from a random generator to its clients' plans.
+
+A feature publishes below `ROOT/<its name>`, so that features cannot hide each other's losses.
+"""
+
+from __future__ import annotations
+
+from itertools import product
+
+from bench.chaos.plan import V4, V5, WILLS, ClientPlan, PresencePlan, PublisherPlan, SubscriberPlan, twins
+from sluicemq.formats.system_topics import PRESENCE
+from tests.simulation.clients import CarelessPlan, ForgetfulPlan, RestartingPlan, SweepingPlan
+
+ROOT = "sim"
+APPLICATION = "app-"
+"""Begins the client id of an APPLICATION."""
+APPLICATIONS_FILTER = f"{ROOT}/appshares/#"
+"""It needs a Kafka topic of its own."""
+_STEADY = {"online": (10.0, 60.0), "offline": (0.0, 1.0)}
+_HABITS = (
+    {"online": (0.2, 2.0), "offline": (0.0, 0.5)},
+    {"online": (1.0, 8.0), "offline": (0.0, 4.0)},
+    {"online": (2.0, 6.0), "offline": (4.0, 14.0)},
+    _STEADY,
+)
+
+FEATURES = {}
+
+
+def feature(plans):
+    FEATURES[plans.__name__] = plans
+    return plans
+
+
+def witness():
+    """The verdict needs a subscriber that misses nothing. An APPLICATION's queue has no limit."""
+    return SubscriberPlan(f"{APPLICATION}witness", V4, f"{ROOT}/#", 1, **_STEADY)
+
+
+def _publisher(random, name, levels=(1, 2), plan=PublisherPlan, version=None, **fields):
+    topics = tuple((f"{ROOT}/{name}/q{qos}", qos) for qos in levels)
+    fields = {
+        "pace": random.choice((1.0, 2.0, 4.0)),
+        "online": random.choice(((1.0, 6.0), (5.0, 30.0))),
+    } | fields
+    return plan(f"publisher-{name}", version or random.choice((V4, V5)), topics, **fields)
+
+
+def _subscriber(random, name, filter, qos, plan=SubscriberPlan, **fields):
+    needs_mqtt_5 = "pause" in fields or plan is RestartingPlan
+    version = V5 if needs_mqtt_5 else random.choice((V4, V5))
+    return plan(name, version, filter, qos, **(random.choice(_HABITS) | fields))
+
+
+def _rejoining(filter, qos):
+    return {"changes": ((filter, None), (filter, qos), (filter, qos)), "between_changes": (0.3, 5.0)}
+
+
+def _perhaps_slow(random):
+    return random.choice(({}, {"pause": 0.0}, {"pause": 0.1}, {"pause": 0.5}))
+
+
+@feature
+def devices(random):
+    """Persistent DEVICEs of one partition, so that they share lists of recipients."""
+    first = _subscriber(random, "device-1", f"{ROOT}/devices/#", random.choice((1, 2)))
+    other = _subscriber(random, "device-2", f"{ROOT}/devices/+", 2)
+    return [_publisher(random, "devices"), first, *twins(first, random.randrange(3)), other]
+
+
+@feature
+def applications(random):
+    filter = f"{ROOT}/applications/#"
+    return [
+        _publisher(random, "applications"),
+        *(_subscriber(random, f"{APPLICATION}{qos}", filter, qos, **_perhaps_slow(random)) for qos in (1, 2)),
+    ]
+
+
+@feature
+def clean_sessions(random):
+    filter = f"{ROOT}/clean/#"
+    subscribers = (_subscriber(random, f"clean-{qos}", filter, qos, is_persistent=False) for qos in (0, 1, 2))
+    return [_publisher(random, "clean"), *subscribers]
+
+
+@feature
+def qos_0(random):
+    filter = f"{ROOT}/qos0/#"
+    return [
+        _publisher(random, "qos0", (0, 0, 1)),
+        _subscriber(random, "device-qos0", filter, random.randrange(3)),
+        _subscriber(random, "clean-qos0", filter, random.randrange(3), is_persistent=False),
+    ]
+
+
+@feature
+def slow_readers(random):
+    """They read less than they are sent."""
+    filter, slow = f"{ROOT}/slow/#", {"pause": 0.4, "online": (8.0, 25.0)}
+    return [
+        _publisher(random, "slow", (1,), pace=4.0),
+        _subscriber(random, "device-slow", filter, 1, **slow),
+        _subscriber(random, "clean-slow", filter, 1, is_persistent=False, **slow),
+    ]
+
+
+@feature
+def device_shares(random):
+    """The first member never unsubscribes, so that the group lasts."""
+    qos = random.choice((1, 2))
+    group = f"$share/devices/{ROOT}/shares/#"
+    return [
+        _publisher(random, "shares", random.choice(((1,), (2,), (1, 2)))),
+        _subscriber(random, "member-1", group, qos),
+        _subscriber(random, "member-2", group, qos, **_perhaps_slow(random), **_rejoining(group, qos)),
+    ]
+
+
+@feature
+def mixed_shares(random):
+    group = f"$share/mixed/{ROOT}/mixed/#"
+    clean = (
+        _subscriber(random, f"member-clean-{qos}", group, qos, is_persistent=False, **_rejoining(group, qos))
+        for qos in (1, 2)
+    )
+    return [_publisher(random, "mixed"), _subscriber(random, "member-mixed", group, 2), *clean]
+
+
+@feature
+def application_shares(random):
+    qos, group = random.choice((1, 2)), f"$share/apps/{APPLICATIONS_FILTER}"
+    return [
+        _publisher(random, "appshares"),
+        _subscriber(random, f"{APPLICATION}member-1", group, qos),
+        _subscriber(
+            random, f"{APPLICATION}member-2", group, qos, **_perhaps_slow(random), **_rejoining(group, qos)
+        ),
+    ]
+
+
+@feature
+def many_groups(random):
+    """One backend in a busy group and many quiet ones."""
+    quiet = [f"{ROOT}/groups/{number}" for number in range(random.choice((10, 40, 150)))]
+    fields = {
+        "other_filters": tuple(f"$share/backend/{topic}" for topic in quiet),
+        "restarts": random.choice((0.0, 0.0, 0.4)),
+        "online": (5.0, 12.0),
+        "offline": (2.0, 8.0),
+    }
+    return [
+        _publisher(random, "groups", (1,)),
+        SweepingPlan("publisher-quiet", V5, tuple((topic, 1) for topic in quiet)),
+        _subscriber(random, "backend", f"$share/backend/{ROOT}/groups/q1", 1, RestartingPlan, **fields),
+    ]
+
+
+@feature
+def ending_sessions(random):
+    filter = f"{ROOT}/ending/#"
+    names = "device-ending", f"{APPLICATION}ending"
+    return [
+        _publisher(random, "ending"),
+        *(_subscriber(random, name, filter, 2, RestartingPlan, **_perhaps_slow(random)) for name in names),
+    ]
+
+
+@feature
+def ending_members(random):
+    group = f"$share/ending/{ROOT}/members/#"
+    return [
+        _publisher(random, "members", (1,)),
+        _subscriber(random, "member-lasting", group, 1),
+        _subscriber(random, "member-ending", group, 1, RestartingPlan, **_perhaps_slow(random)),
+    ]
+
+
+@feature
+def subscription_changes(random):
+    """Each keeps one filter at a changing QoS, while two that overlap it come and go."""
+    kept, others = f"{ROOT}/changes/q2", (f"{ROOT}/changes/#", f"{ROOT}/changes/+")
+    changes = (*product([kept], (0, 0, 1, 2)), *product(others, (None, None, 0, 1, 2)))
+    fields = {"changes": changes, "between_changes": (0.02, random.choice((0.5, 3.0)))}
+    return [
+        _publisher(random, "changes"),
+        *(
+            _subscriber(random, f"{kind}changing", kept, 0, is_persistent=kind != "clean-", **fields)
+            for kind in random.sample(("device-", APPLICATION, "clean-"), 2)
+        ),
+    ]
+
+
+@feature
+def retained(random):
+    filter = f"{ROOT}/retained/#"
+
+    def reader(kind):
+        qos = random.choice((1, 2))
+        fields = _rejoining(filter, qos) | _perhaps_slow(random)
+        return _subscriber(random, f"{kind}retained", filter, qos, is_persistent=kind != "clean-", **fields)
+
+    readers = map(reader, random.sample(("device-", APPLICATION, "clean-"), 2))
+    return [_publisher(random, "retained", retained=random.choice((0.3, 1.0))), *readers]
+
+
+@feature
+def wills(random):
+    """They have no traffic, because a socket that is closed with unread data can lose its DISCONNECT."""
+    clients = (
+        ClientPlan(
+            f"will-{number}", version, is_persistent=number < 2, has_will=True, **random.choice(_HABITS)
+        )
+        for number, version in enumerate((V4, V5, V4, V5))
+    )
+    return [*clients, SubscriberPlan(f"{APPLICATION}wills", V5, f"{WILLS}/#", 2, **_STEADY)]
+
+
+@feature
+def delayed(random):
+    publisher = _publisher(random, "delayed", pace=1.0, delay=random.choice((1, 4)))
+    return [publisher, _subscriber(random, "device-delayed", f"{ROOT}/delayed/#", 2)]
+
+
+@feature
+def expiry(random):
+    publisher = _publisher(random, "expiry", (1,), version=V5, expiry=random.choice((3, 6)))
+    names = "device-expiry", f"{APPLICATION}expiry"
+    return [publisher, *(_subscriber(random, name, f"{ROOT}/expiry/#", 1) for name in names)]
+
+
+@feature
+def presence(_random):
+    return [PresencePlan(f"{APPLICATION}presence", V5, PRESENCE, 1, **_STEADY)]
+
+
+@feature
+def forgotten_acknowledgements(random):
+    names, filter = ("device-forgetful", f"{APPLICATION}forgetful"), f"{ROOT}/forgotten/#"
+    return [
+        _publisher(random, "forgotten"),
+        *(_subscriber(random, name, filter, 1, ForgetfulPlan) for name in names),
+    ]
+
+
+@feature
+def bad_packets(random):
+    publisher = _publisher(random, "careless", plan=CarelessPlan, online=(2.0, 10.0))
+    return [publisher, _subscriber(random, "device-careless", f"{ROOT}/careless/#", 2)]
+
+
+@feature
+def spool(random):
+    """The last edge has one, and this publisher never leaves it."""
+    publisher = _publisher(random, "spool", (1,), home="spool")
+    return [publisher, _subscriber(random, "device-spool", f"{ROOT}/spool/#", 1)]

@@ -1,0 +1,54 @@
+"""The product's internal pages and batches, and sizes at which a seed's few messages exceed them."""
+
+from __future__ import annotations
+
+import sys
+
+TINY = {
+    "contracts.link.retained:MAX_PAGE_BYTES": (600,),
+    "coordinator.delayed.scheduler:_BATCH_MESSAGES": (1, 3),
+    "coordinator.forwarding.catch_up:_SLICE": (10, 50),
+    "coordinator.forwarding.deferred:MAX_BYTES": (2_000,),
+    "coordinator.forwarding.loading:_BATCH": (1, 2),
+    "coordinator.forwarding.paging:_SMALLEST_PAGE": (1_000,),
+    "coordinator.forwarding.ranges:_FOLLOWED": (5,),
+    "coordinator.forwarding.ranges:_SCAN_BYTES": (4_000,),
+    "coordinator.forwarding.recent_records:MAX_BYTES": (1, 10_000),
+    "coordinator.forwarding.stream:FRAGMENT_BYTES": (200,),
+    "coordinator.forwarding.stream:PAGE_BYTES": (1_500,),
+    "coordinator.intake.reader:_BATCH": (2, 10),
+    "coordinator.publishing.fenced_writer:_BATCH": (1, 3),
+    "coordinator.publishing.route_pruner:_PRUNED_AT_ONCE": (1,),
+    "coordinator.retained.cursor:_AT_ONCE": (1,),
+    "coordinator.sessions.releases:MOST_RETURNED_BYTES": (1, 2_000),
+    "coordinator.sessions.returns.reader:PORTION": (2, 7),
+    "coordinator.sessions.transactions:_ACKED": (2,),
+    "coordinator.shares.dispatch:PORTION": (2, 7),
+    "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES": (4, 16),
+    "edge.gateway.subscriptions.work_queue:BATCH": (5, 30),
+    "kafkaio.groups.worker:BATCH": (5, 30),
+    "kafkaio.ranges:_BATCH": (3,),
+    "sinks.persisted.folding:CHUNK_CHANGES": (3, 10),
+    "sinks.persisted.folding:STEP_RECORDS": (4, 15),
+    "stores.port:PAGE_BYTES": (1_500, 6_000),
+}
+_PACKAGES = ("contracts", "coordinator", "edge.gateway", "kafkaio", "sinks", "stores")
+
+
+def choose(random):
+    """None, some or nearly all of them."""
+    share = random.choice((0.0, 0.3, 0.3, 0.8))
+    return {name: random.choice(sizes) for name, sizes in TINY.items() if random.random() < share}
+
+
+def apply(limits):
+    """Change each constant in its module, and in those that have imported it."""
+    modules = [vars(module) for name, module in list(sys.modules.items()) if name.startswith(_PACKAGES)]
+    for place, size in limits.items():
+        home, name = place.split(":")
+        usual = getattr(sys.modules[home], name)
+        setattr(sys.modules[home], name, size)
+        # Equal small numbers are one object, so a private name is left alone elsewhere.
+        for variables in () if name.startswith("_") else modules:
+            if variables.get(name) is usual:
+                variables[name] = size

@@ -1,0 +1,3 @@
+"""Faults that can be planted in the product, to show that seeds find them."""
+
+PLANTED = {}

@@ -1,0 +1,189 @@
+"""Runs one seed to its end, and judges it. An interpreter can do that once."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import io
+import logging
+import sqlite3
+import sys
+import tempfile
+import time
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from admin.share_entities import entity_topic
+from bench.chaos.context import RunContext
+from bench.chaos.drop_counts import Totals
+from bench.chaos.history import EDGE, DropCounts, Failure, History, Node
+from bench.chaos.plan import Options
+from bench.chaos.verdict import judge
+from bench.chaos.workload import Workload
+from contracts import state_record
+from kafkaio.topics import create_topics
+from sluicemq.formats.errors import RecordError
+from tests.simulation import limits, store
+from tests.simulation.clients import Bystanders, any_client_of
+from tests.simulation.cluster import KAFKA, Cluster
+from tests.simulation.faults import BACKGROUND, FAULTS, Stage
+from tests.simulation.features import APPLICATIONS_FILTER
+from tests.simulation.kafka.broker import broker
+from tests.simulation.machine import system
+from tests.simulation.machine.scheduler import scheduler
+
+RECOVERY = "Recovery"
+"""In place of a guarantee: nothing exits by itself, and the cluster and its clients get over every fault."""
+_LEAST_TRAFFIC = 20.0
+_BETWEEN_FAULTS = (0.5, 4.0)
+_COUNTING = 2.0
+
+
+@dataclass(frozen=True)
+class Violation:
+    guarantee: str
+    kind: str
+    text: str
+
+
+@dataclass
+class Run:
+    """What has happened."""
+
+    history: History
+    events: list[tuple[float, str]]
+    """Of clients and faults, and the nodes' logs, with the seconds since the run began."""
+    began_at: float
+    """On the scheduler's clock."""
+    violations: list[Violation] = field(default_factory=list)
+    checked: dict[str, int] = field(default_factory=dict)
+    """The number of cases, by guarantee."""
+
+    @property
+    def digest(self):
+        """Of everything that the clients saw, and of where and when each remaining record was appended."""
+        digest = hashlib.sha256(repr(self.history).encode())
+        for topic in broker.topics.values():
+            for partition in topic.partitions:
+                digest.update(repr([(entry.key, entry.appended_at) for entry in partition.entries]).encode())
+        return digest.hexdigest()[:16]
+
+
+class _Timeline(logging.Handler):
+    """As that of a chaos run, in memory. It also takes the nodes' logs."""
+
+    def __init__(self, nodes):
+        super().__init__(logging.INFO)
+        self.began_at, self.events, self.violations = scheduler.now, [], []
+        self.offline = []
+        """When spooling edges said that they were."""
+        self._nodes = nodes
+
+    def now(self):
+        return round(time.monotonic() - self.began_at, 6)
+
+    def record(self, event):
+        self.events.append((scheduler.now - self.began_at, event))
+
+    announce = record
+
+    def violation(self, description):
+        self.violations.append(description)
+        self.record(f"VIOLATION {description}")
+
+    def emit(self, record):
+        node, text = scheduler.process.name, self.format(record)
+        self.record(f"LOG {node} {record.levelname}: {text}")
+        if record.name == "asyncio" and record.levelno >= logging.ERROR and node in self._nodes:
+            self.violation(f"{node}'s event loop reported: {text.splitlines()[0]} {text.splitlines()[-1]}")
+        periods = [period for period in self.offline if period.component == node and period.ended_at > 1e9]
+        if text.startswith("The edge is offline") and not periods:
+            self.offline.append(Failure(EDGE, node, self.now()))
+        for period in periods if text.startswith("The edge is online") else ():
+            period.ended_at = self.now()
+
+
+def run_scenario(scenario):
+    """Call it in the first thread."""
+    system.reseed(scenario.seed)
+    limits.apply(scenario.tiny)
+    broker.speed, store.server.seconds_per_call = scenario.speed, scenario.speed.latency
+    sys.stdout = io.StringIO()  # Nodes announce their addresses there.
+    with tempfile.TemporaryDirectory() as folder:
+        if scenario.spooling_edge:
+            scenario.layout.node_settings = {scenario.spooling_edge: {"spool": Path(folder)}}
+            _close_databases_on_exit()
+        return _run(scenario, Cluster(scenario.layout))
+
+
+def _close_databases_on_exit():
+    """A killed edge must release its spool."""
+    connect = sqlite3.connect
+
+    def connect_for_process(*arguments, **options):
+        database = connect(*arguments, **options)
+        scheduler.process.on_exit.append(database.close)
+        return database
+
+    sqlite3.connect = connect_for_process
+
+
+def _run(scenario, cluster):
+    nodes = {
+        name: Node(address.host, address.port, name in cluster.edges, (1,) * (name == scenario.spooling_edge))
+        for name, address in cluster.addresses.items()
+    }
+    timeline = _Timeline(cluster.components)
+    logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[timeline], force=True)
+    history = History(nodes, offline=timeline.offline, limits=scenario.limits, drops=[])
+    run = Run(history, timeline.events, timeline.began_at)
+    options = Options(scenario.seed, calm=0.0, rate=1.0, presence="presence" in scenario.features)
+    try:
+        cluster.start()
+    except TimeoutError as error:
+        run.violations.append(Violation(RECOVERY, "start", str(error)))
+        return run
+    create_topics(KAFKA, [entity_topic(cluster.topics, APPLICATIONS_FILTER, scenario.layout.partitions)])
+    asyncio.run(_drive(scenario, cluster, RunContext(options, timeline, history)))
+    run.violations += [Violation(RECOVERY, "exit", crash) for crash in cluster.crashes]
+    for guarantee, row in judge(history).rows.items():
+        run.checked[guarantee.value] = row.checked.total()
+        run.violations += [Violation(guarantee.value, case.kind, case.violation) for case in row.violations]
+    run.violations += [Violation(RECOVERY, "run", problem) for problem in timeline.violations]
+    return run
+
+
+async def _drive(scenario, cluster, context):
+    clients = [any_client_of(context, plan) for plan in scenario.plans]
+    stage = Stage(context, cluster, clients)
+
+    async def inject_faults():
+        for name in scenario.faults:
+            await asyncio.sleep(stage.random.uniform(*_BETWEEN_FAULTS))
+            await FAULTS[name].inject(stage)
+        elapsed = context.timeline.now() - context.history.began_at
+        await asyncio.sleep(max(_LEAST_TRAFFIC - elapsed, _BETWEEN_FAULTS[1]))
+
+    async with asyncio.TaskGroup() as group:
+        beside = [BACKGROUND[name](stage, context.options.random(name)) for name in scenario.background]
+        tasks = [group.create_task(work) for work in (*beside, _count_drops(context, cluster))]
+        bystanders = group.create_task(Bystanders(context, pause=1.5).run())
+        await Workload(context, clients).run(inject_faults)
+        for task in tasks if context.draining.is_set() else (*tasks, bystanders):
+            task.cancel()
+
+
+async def _count_drops(context, cluster):
+    """From the store and the nodes' reports, as status does."""
+    totals, stored, position = Totals(), store.inspect(), 0
+    reports = broker.partition(cluster.topics.states, 0)
+    while True:
+        entries, position = reports.read(position, reports.end, sys.maxsize)
+        for entry in entries:
+            with suppress(RecordError):  # The topic also has keys of other kinds.
+                totals.add(state_record.decode(entry.key, entry.value))
+        context.history.drops.append(
+            DropCounts(context.timeline.now(), stored.counts().dropped, totals.by_name())
+        )
+        await asyncio.sleep(_COUNTING)

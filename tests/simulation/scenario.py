@@ -1,0 +1,120 @@
+"""What a seed chooses: a few features, a few faults, and the cluster's sizes and speeds.
+
+Most things are left out of most seeds. Those that remain then meet often, which uniform choices would not achieve.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from random import Random
+
+from bench.chaos.history import Limits
+from bench.chaos.plan import SHARING, ClientPlan
+from contracts.record_format import Sharing
+from tests.simulation import limits
+from tests.simulation.cluster import Layout
+from tests.simulation.faults import BACKGROUND, FAULTS
+from tests.simulation.features import APPLICATION, FEATURES, witness
+from tests.simulation.kafka.broker import Speed
+
+_NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 2, 2), (3, 0, 0))
+"""Gateways, edges and coordinators."""
+_STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "hash_clientid", "local")
+_QUEUED_BYTES = 120
+"""For each message: a little more than it counts."""
+
+
+@dataclass(frozen=True)
+class Scenario:
+    seed: int
+    features: list[str]
+    faults: list[str]
+    """In their order. One ends before the next begins, because the guarantees are for one failure at a time."""
+    background: list[str]
+    """What goes on beside them, and must harm nobody."""
+    plans: list[ClientPlan]
+    layout: Layout
+    limits: Limits
+    tiny: dict[str, int]
+    speed: Speed
+
+    @property
+    def spooling_edge(self):
+        return f"edge{self.layout.edges}" if "spool" in self.features else None
+
+    def __str__(self):
+        layout, speed = self.layout, self.speed
+        return "\n".join(
+            (
+                f"Features: {', '.join(self.features)}",
+                f"Faults: {', '.join((*self.faults, *self.background)) or 'none'}",
+                f"Cluster: {layout.gateways} gateways, {layout.edges} edges, {layout.coordinators} coordinators,"
+                f" {layout.partitions} partitions; Kafka's latency is {speed.latency * 1_000:g} ms",
+                f"Limits: {self.limits.stored} stored, {self.limits.in_flight} in flight, {self.limits.queued} queued,"
+                f" and {len(self.tiny)} tiny pages or batches",
+            )
+        )
+
+
+def scenario_of(seed):
+    """Each choice has its own generator, so that a new feature or fault changes few of a seed's other choices."""
+
+    def random(purpose):
+        return Random(f"{seed} {purpose}")
+
+    features = _some(FEATURES, random("features").choice((1, 2, 2, 3, 3)), random)
+    queues = _limits(random("limits"))
+    layout = _layout(random("layout"), features, queues)
+    possible = [name for name, fault in FAULTS.items() if fault.is_possible(layout)]
+    weights = [FAULTS[name].weight for name in possible]
+    faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
+    background = [name for name in BACKGROUND if random(name).random() < 0.35]
+    plans = [plan for name in features for plan in FEATURES[name](random(f"plans of {name}"))]
+    plans = [replace(plan, home=f"edge{layout.edges}") if plan.home else plan for plan in plans]
+    tiny, speed = limits.choose(random("tiny")), _speed(random("speed"))
+    return Scenario(seed, features, faults, background, [*plans, witness()], layout, queues, tiny, speed)
+
+
+def _some(names, count, random):
+    return sorted(names, key=lambda name: random(name).random())[:count]
+
+
+def _limits(random):
+    if random.random() < 0.3:
+        return Limits()
+    in_flight = random.choice((5, 10, 1_000))
+    return Limits(random.choice((8, 20, 20, 10_000)), in_flight, random.choice((20, 50, 10_000)))
+
+
+def _layout(random, features, queues):
+    gateways, edges, coordinators = random.choice(_NODES)
+    settings = {
+        "application_clients": f"{APPLICATION}.*",
+        "presence": "presence" in features,
+        "max_in_flight": queues.in_flight,
+        "max_queued": queues.queued,
+        "max_queued_bytes": queues.queued * _QUEUED_BYTES,
+        "lease": random.choice((6.0, 15.0)),
+        "share_strategy": random.choice(_STRATEGIES),
+        "batch_delay": random.choice((0.0, 0.012, 0.1)),
+    }
+    return Layout(
+        gateways,
+        edges + ("spool" in features),
+        coordinators,
+        partitions=random.choice((1, 2, 2, 4)),
+        settings=settings,
+        sharing=random.choice((SHARING, SHARING, Sharing(), None)),
+        stored_limit=queues.stored,
+        sink_seconds=random.choice((0.5, 2.0, 5.0)),
+        rollover_seconds=random.choice((2.0, 6.0, 60.0)),
+    )
+
+
+def _speed(random):
+    """A seed has a hundredth of a real cluster's records, so each may cost a hundred times as much."""
+    return Speed(
+        latency=random.choice((0.0005, 0.002, 0.002, 0.005)),
+        per_record=random.choice((20e-6, 200e-6, 0.002)),
+        fetch_bytes=random.choice((1_000, 50 << 20)),
+    )
