@@ -122,7 +122,8 @@ class Queue:
         for session in self.sessions:
             unsubscribed = outside(held(session.changes, session.ended_at)) if self._group else []
             present += outside([*self._health.unattended(session), *unsubscribed])
-        return outside(present)
+        gone_at = max(session.discarded_at for session in self.sessions)
+        return outside([*present, Period(gone_at, NEVER)])
 
     def _shared_entries(self) -> Iterator[Entry]:
         copies = copies_of(self.sessions)

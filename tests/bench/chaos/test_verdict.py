@@ -32,7 +32,7 @@ from bench.chaos.verdict import Guarantee, judge
 from contracts.presence_record import PresenceChange
 from sluicemq.formats import system_topics
 
-ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, PRESENCE, BACKUP, _ = (
+ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, PRESENCE, BACKUP, *_ = (
     Guarantee
 )
 GROUP = "$share/g/t"
