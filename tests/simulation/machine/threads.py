@@ -52,6 +52,20 @@ class RLock(Lock):
 
     __enter__ = acquire
 
+    # The standard `Condition` needs these three of a reentrant lock.
+
+    def _is_owned(self):
+        return self._depth > 0 and self._owner is getcurrent()
+
+    def _release_save(self):
+        depth, self._depth = self._depth, 1
+        self.release()
+        return depth
+
+    def _acquire_restore(self, depth):
+        self.acquire()
+        self._depth = depth
+
 
 class Condition(RLock):
     __slots__ = ("_sleepers",)
@@ -64,11 +78,9 @@ class Condition(RLock):
         return super().__new__(cls) if lock is None else _StandardCondition(lock)
 
     def wait(self, timeout=None):
-        depth, self._depth = self._depth, 1
-        self.release()
+        depth = self._release_save()
         was_notified = self._sleepers.wait(timeout)
-        self.acquire()
-        self._depth = depth
+        self._acquire_restore(depth)
         return was_notified
 
     def notify(self, n=1):
