@@ -8,6 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from bench.chaos.history import CONNACK, SHARED, STORE
+from bench.chaos.verdict import Guarantee
+from bench.chaos.verdict.bystanders import BOUND
+from contracts.kafka_topics import KafkaTopics
+from sluicemq.formats.topics import SHARE_PREFIX
+from tests.simulation.kafka.broker import broker
+from tests.simulation.report import has_message, message_in
+
 
 @dataclass(frozen=True)
 class KnownFault:
@@ -18,7 +26,69 @@ class KnownFault:
     """Takes the scenario, the run and a violation."""
 
 
-KNOWN_FAULTS = {}
+def _is_trimmed_while_parked(scenario, run, violation):
+    """The store then also counts more drops than the group's absences explain."""
+    if (violation.guarantee, violation.kind) == (Guarantee.DROPS, "store"):
+        losses = (other for other in run.violations if other.guarantee == Guarantee.NO_LOSS)
+        return any(_is_trimmed_while_parked(scenario, run, loss) for loss in losses)
+    if (violation.guarantee, violation.kind) != (
+        Guarantee.NO_LOSS,
+        "shared",
+    ) or "missing" not in violation.text:
+        return False
+    name, log = message_in(violation.text), broker.topics[KafkaTopics().persisted].partitions
+    copies = [
+        entry for part in log for entry in part.journal if entry.is_committed and has_message(entry, name)
+    ]
+    last = max(copies, key=lambda entry: entry.appended_at, default=None)
+    is_parked = last is not None and last.key.startswith(SHARE_PREFIX.encode())
+    return is_parked and scenario.limits.stored < 100
+
+
+def _waits_for_the_store(_scenario, run, violation):
+    wait = _wait_in(run, violation)
+    if wait is None or wait.answer not in (CONNACK, SHARED):
+        return False
+    outages = (failure for failure in run.history.failures if failure.role == STORE)
+    return any(
+        outage.began_at < wait.began_at + BOUND and wait.began_at < outage.ended_at for outage in outages
+    )
+
+
+def _waits_for_other_groups(scenario, run, violation):
+    wait = _wait_in(run, violation)
+    return wait is not None and wait.answer == SHARED and "many_groups" in scenario.features
+
+
+def _wait_in(run, violation):
+    """A visit's answers come one after the other, and the violation names the visit and the answer."""
+    waits = run.history.waits if violation.guarantee == Guarantee.BYSTANDERS else ()
+    own = (wait for wait in waits if violation.text.startswith(f"{wait.client}@"))
+    return next((wait for wait in own if wait.answer == violation.kind), None)
+
+
+KNOWN_FAULTS = {
+    "parked-loss": KnownFault(
+        "The store trims a share group's parked messages although a member is connected.",
+        50,
+        _is_trimmed_while_parked,
+    ),
+    "store-wait": KnownFault(
+        "The session owner and the dispatcher read the store themselves, so clean clients wait while it is away.",
+        46,
+        _waits_for_the_store,
+    ),
+    "parked-stall": KnownFault(
+        "The dispatcher serves one client's many parked groups one by one, and all other groups wait.",
+        67,
+        _waits_for_other_groups,
+    ),
+    "unanswered-publish": KnownFault(
+        "A connection is closed for a bad packet before its earlier publishes are answered, so they are repeated.",
+        41,
+        lambda _scenario, _run, violation: violation.kind == "before a bad packet",
+    ),
+}
 
 
 def known_fault_of(scenario, run, violation):

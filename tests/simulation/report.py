@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from functools import partial
 from operator import itemgetter
 
 from tests.simulation.kafka.broker import broker
@@ -14,7 +15,7 @@ _TIME = re.compile(r"(\d+\.\d) s")
 _CONNECTION = re.compile(
     r"CONNECT|CONNACK|SUB|dropped|disconnected|abandoned|closed|failed|given up|lets|sent a"
 )
-_AROUND = 14
+_AROUND = 10
 """So many of a client's events are shown."""
 _LINE = 200
 
@@ -32,9 +33,23 @@ def explain(run, violation):
 
 
 def everything(run):
-    """All events, logs and Kafka records that remain, in the order of time."""
-    events = sorted([*run.events, *_records(run, lambda _: True)], key=itemgetter(0))
+    """All events, logs and Kafka records, in the order of time."""
+    events = sorted([*run.events, *_records(run, lambda _: True, _in_full)], key=itemgetter(0))
     return "".join(f"{_line(at, text)}\n" for at, text in events)
+
+
+def message_in(violation):
+    """The name of the message that a violation's text is about; None if it is about none."""
+    return found[0] if (found := _MESSAGE.search(violation)) else None
+
+
+def has_message(entry, name):
+    """Whether a Kafka record carries a message. A payload is the message's name."""
+    return f" {name} ".encode() in (entry.value or b"")
+
+
+def _in_full(entry):
+    return f"{entry.key} {entry.value} {entry.headers}"
 
 
 def _line(at, text):
@@ -43,10 +58,10 @@ def _line(at, text):
 
 def _timeline(run, violation):
     shown = [event for event in run.events if event[1].startswith("FAULT") or " CRITICAL: " in event[1]]
-    if message := _MESSAGE.search(violation):
-        named = re.compile(rf"{re.escape(message[0])}\b")
+    if message := message_in(violation):
+        named = re.compile(rf"{re.escape(message)}\b")
         shown += [event for event in run.events if named.search(event[1]) and "Waiting for" not in event[1]]
-        shown += _records(run, lambda entry: f" {message[0]} ".encode() in (entry.value or b""))
+        shown += _records(run, partial(has_message, name=message), lambda entry: f"key {entry.key}")
     about = _TIME.search(violation)
     shown += _of_clients(run, _clients_in(run, violation), float(about[1]) if about else run.events[-1][0])
     return sorted(set(shown), key=itemgetter(0))
@@ -73,14 +88,11 @@ def _of_clients(run, clients, about):
     return sorted(events, key=lambda event: abs(event[0] - about))[:_AROUND]
 
 
-def _records(run, is_wanted):
+def _records(run, is_wanted, describe):
     for topic in broker.topics.values():
         for partition in topic.partitions:
-            for entry in filter(is_wanted, partition.entries):
+            for entry in filter(is_wanted, partition.journal):
                 if not entry.is_marker:
                     state = "" if entry.is_committed else " aborted"
                     place = f"KAFKA {topic.name} {partition.number}@{entry.offset}{state}"
-                    yield (
-                        entry.appended_at - run.began_at,
-                        f"{place} {entry.key} {entry.value} {entry.headers}",
-                    )
+                    yield entry.appended_at - run.began_at, f"{place} {describe(entry)}"

@@ -62,11 +62,11 @@ class Run:
 
     @property
     def digest(self):
-        """Of everything that the clients saw, and of where and when each remaining record was appended."""
+        """Of everything that the clients saw, and of where and when each record was appended."""
         digest = hashlib.sha256(repr(self.history).encode())
         for topic in broker.topics.values():
             for partition in topic.partitions:
-                digest.update(repr([(entry.key, entry.appended_at) for entry in partition.entries]).encode())
+                digest.update(repr([(entry.key, entry.appended_at) for entry in partition.journal]).encode())
         return digest.hexdigest()[:16]
 
 

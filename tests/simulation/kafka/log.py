@@ -58,6 +58,8 @@ class Partition:
     def __init__(self, topic, number):
         self.topic, self.number = topic, number
         self.entries = []
+        self.journal = []
+        """Every entry that it has ever had, for the report of a run."""
         self.start = self.end = 0
         self.fetches = {}
         """Those that wait for a record."""
@@ -126,5 +128,6 @@ class Partition:
 
     def _add(self, entry):
         self.entries.append(entry)
+        self.journal.append(entry)
         self.end += 1
         return entry
