@@ -13,7 +13,7 @@ from tests.simulation.machine.scheduler import scheduler
 _ROLES = ("coordinator", "edge.gateway")
 _NUMBERED = (
     *("admin", "bench", "contracts", "coordinator", "edge", "kafkaio", "sinks", "stores", "telemetry"),
-    *("tests.simulation", "concurrent.futures"),
+    *("tests.simulation", "asyncio", "concurrent.futures", "threading"),
 )
 
 
