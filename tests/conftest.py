@@ -145,6 +145,7 @@ def _without_leftover_clients():
 
 def pytest_addoption(parser):
     parser.addoption("--all-roles", action="store_true", help="run live tests on every pair of gateway roles")
+    parser.addoption("--real-stack", action="store_true", help="run simulated live tests on a real stack")
     parser.addoption("--suite", action="append", choices=SUITES, help="run only this suite; repeatable")
     parser.addoption("--cpu-times", type=int, metavar="N", help="list the N tests that take the most CPU")
     parser.addoption(

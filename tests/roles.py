@@ -1,14 +1,16 @@
 """Which gateway roles a live test runs against.
 
-The fixtures `gw1` and `gw2` are two nodes of the shared stack: an edge and a combined gateway. Which is which
-alternates from one test of a module to the next, and `make test-long` runs the opposite placement.
-`@pytest.mark.roles(...)` names the placements instead: `*BOTH` for wills, QoS 2, retained messages and takeover,
-where the roles differ most, or a single one for a slow test. `--all-roles` runs every test in every placement.
+The fixtures `gw1` and `gw2` are two nodes of the shared stack: an edge and a combined gateway. The simulation runs
+both placements (tests/live/venues.py). On a real stack, the placement alternates from one test of a module to the
+next, and `make test-long` runs the opposite one of a test that is `only_real`. `@pytest.mark.roles(...)` names the
+placements of such a test instead. `--all-roles` runs every test in every placement.
 """
 
 from __future__ import annotations
 
 import pytest
+
+from tests.live.venues import runs_simulated
 
 PLACEMENTS = {
     "edge+combined": ("edge1", "gw2"),
@@ -33,4 +35,6 @@ def placements_of(metafunc):
         return mark.args
     tests = [name for name in vars(metafunc.module) if name.startswith("test_")]
     usual, opposite = reversed(BOTH) if tests.index(metafunc.definition.name) % 2 else BOTH
+    if runs_simulated(metafunc.definition):
+        return usual, opposite
     return usual, pytest.param(opposite, marks=pytest.mark.long)

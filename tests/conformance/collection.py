@@ -65,7 +65,7 @@ def _marks() -> list[Any]:
         found = Path(folder) / "marks.json"
         command = [sys.executable, "-m", "pytest", "--collect-only", "-qq", "-p", "marks", f"--marks={found}"]
         collecting = subprocess.run(
-            [*command, "tests"],
+            [*command, "--real-stack", "tests"],
             cwd=ROOT,
             env=os.environ | {"PYTHONPATH": os.pathsep.join((str(HERE), os.environ.get("PYTHONPATH", "")))},
             capture_output=True,

@@ -12,10 +12,23 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from tests.live.consoles import administered
 from tests.live.peers import Peer
+from tests.live.venues import MARKS, is_live, runs_here
 from tests.roles import PLACEMENTS
 
 Connecting = Callable[..., Awaitable[Peer]]
 """As `Peer.connect`."""
+
+
+def pytest_configure(config):
+    for mark in MARKS:
+        config.addinivalue_line("markers", mark)
+
+
+def pytest_collection_modifyitems(config, items):
+    """Leave out the live tests that run elsewhere."""
+    elsewhere = {item: None for item in items if is_live(item) and not runs_here(item)}
+    config.hook.pytest_deselected(items=list(elsewhere))
+    items[:] = [item for item in items if item not in elsewhere]
 
 
 @pytest.fixture(scope="module")

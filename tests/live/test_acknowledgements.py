@@ -10,9 +10,8 @@ from edge.mqtt.properties import Properties
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, Device, device
 from tests.live.raw import let_time_pass
-from tests.roles import BOTH
 
-pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
+pytestmark = pytest.mark.integration
 
 
 async def finish(here: Device, packet_id: int) -> None:

@@ -23,7 +23,7 @@ from stores import open_store
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, Peer
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(600), pytest.mark.only_real("the admin server")]
 
 KEPT = Properties(session_expiry_interval=3600)
 

@@ -18,7 +18,7 @@ from identity.roles import UserRole
 from tests.live.conftest import Connecting
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.only_real("the admin server")]
 
 PASSWORD = "a-long-password"
 

@@ -19,7 +19,6 @@ from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import Peer, eventually
 from tests.live.test_shared import PERSISTENT, taken, together
 from tests.new_topics import await_leaders
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
@@ -33,8 +32,7 @@ def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> s
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 @pytest.mark.parametrize("qos", [1, 2])
-@pytest.mark.roles("combined+edge")
-@pytest.mark.long_repeats
+@pytest.mark.also_real
 async def test_queued_messages_are_delivered_on_reconnect(
     connect: Connecting,
     gw1: MqttAddress,
@@ -76,7 +74,6 @@ async def test_qos_0_is_delivered_only_while_online(
         assert await here.take(1) == ["0 again"]
 
 
-@pytest.mark.roles(*BOTH)
 async def test_qos_flows_resume_after_a_lost_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
@@ -150,6 +147,7 @@ async def test_messages_are_stored_in_the_application_topic(
         consumer.close()
 
 
+@pytest.mark.also_real
 async def test_applications_share_a_subscription(
     stack: Stack,
     connect: Connecting,

@@ -16,6 +16,7 @@ MOSQUITTO = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.skipif(MOSQUITTO is None, reason="Mosquitto is not installed"),
+    pytest.mark.only_real("Mosquitto"),
 ]
 
 

@@ -4,8 +4,6 @@ import re
 
 import pytest
 
-from tests.roles import BOTH
-
 pytestmark = pytest.mark.integration
 
 FORMATS = {
@@ -21,7 +19,7 @@ FORMATS = {
 }
 
 
-@pytest.mark.roles(*BOTH)
+@pytest.mark.also_real
 async def test_a_dashboard_sees_the_whole_cluster(connect, gw1, gw2, topic):
     dashboard, values = await connect(gw1), {}
 

@@ -18,7 +18,7 @@ from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
 from tools.browser import TIMEOUT_MS
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600), pytest.mark.only_real("a browser")]
 expect.set_options(timeout=TIMEOUT_MS)
 
 _TRAFFIC = 40

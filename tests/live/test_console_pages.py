@@ -21,7 +21,7 @@ from tests.live.consoles import PASSWORD, USER
 from tests.stores.servers import eventually
 from tools.browser import TIMEOUT_MS
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600), pytest.mark.only_real("a browser")]
 expect.set_options(timeout=TIMEOUT_MS)
 
 

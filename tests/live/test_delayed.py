@@ -16,6 +16,7 @@ from tests.live.peers import V3_1_1, V5
 pytestmark = pytest.mark.integration
 
 
+@pytest.mark.also_real
 async def test_delayed_messages_arrive_when_due_with_their_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

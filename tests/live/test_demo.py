@@ -13,7 +13,7 @@ pytestmark = pytest.mark.integration
 
 
 @pytest.mark.mqtt(v3="7.1.2-1")
-@pytest.mark.roles("combined+edge")
+@pytest.mark.also_real
 async def test_replay_passes_its_checks(gw1: MqttAddress, gw2: MqttAddress) -> None:
     told: list[tuple[int, int, int]] = []
     outcome = await replay(first_readings(1_000), 500, gw1, gw2, lambda *numbers: told.append(numbers))
@@ -27,7 +27,6 @@ async def test_replay_passes_its_checks(gw1: MqttAddress, gw2: MqttAddress) -> N
     assert told[-1] == (1_000, 1_000, outcome.deliveries)
 
 
-@pytest.mark.roles("combined+edge")
 async def test_roaming_clients_receive_every_message(gw1: MqttAddress, gw2: MqttAddress) -> None:
     told: list[str] = []
     stages = [Stage(200, None, "offline"), Stage(500, gw2, "elsewhere"), Stage(700, gw1, "back")]

@@ -15,6 +15,7 @@ pytestmark = pytest.mark.integration
 
 
 @pytest.mark.parametrize("expiry", [0, 600])
+@pytest.mark.also_real
 async def test_only_the_holder_gets_messages(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, expiry: int
 ) -> None:

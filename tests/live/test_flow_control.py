@@ -34,6 +34,7 @@ async def subscribe(raw: Raw, filter: str, qos: int) -> None:
 
 
 @pytest.mark.mqtt(v5="3.3.4-9 3.3.4-10 4.9.0-2 4.9.0-3")
+@pytest.mark.also_real
 async def test_receive_maximum_of_a_subscriber(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -142,6 +143,7 @@ async def test_wrong_topic_aliases(gw1: MqttAddress, publishes: list[tuple[str, 
 
 
 @pytest.mark.mqtt(v5="3.3.2-7")
+@pytest.mark.also_real
 async def test_topic_aliases(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
     """An alias can be reassigned."""
     subscriber = await connect(gw2)

@@ -19,7 +19,7 @@ from admin.stack.gateway import MqttAddress
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, within
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.only_real("foreign clients")]
 
 
 @pytest.mark.mqtt(v3="7.0.0-2 7.1.1-1", v5="4.2-1")

@@ -60,6 +60,7 @@ async def test_retained_messages_precede_later_answers(gw2, topic, tree, client_
 
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("mosquitto_sub"), reason="not installed: mosquitto-clients")
+@pytest.mark.only_real("a foreign client")
 async def test_mosquitto_sub_removes_a_retained_tree(connect, gw2, topic):
     """It stops deleting at the first live message, which is its own first deletion."""
     watcher, topics = await connect(gw2), sorted(f"{topic}/{number}" for number in range(2_000))

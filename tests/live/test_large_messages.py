@@ -44,6 +44,7 @@ async def test_an_oversized_packet_closes_the_connection(
 
 
 @pytest.mark.parametrize("version", [V5, V3_1_1])
+@pytest.mark.also_real
 async def test_a_packet_at_the_size_limit_is_delivered(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, version: ProtocolVersion
 ) -> None:
@@ -54,6 +55,7 @@ async def test_a_packet_at_the_size_limit_is_delivered(
     assert len((await subscriber.take())[0].payload) == LIMIT - head
 
 
+@pytest.mark.also_real
 async def test_deep_topics(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress) -> None:
     """A topic of 60,000 empty levels, `#`, and a filter of 2,000 levels; others are served meanwhile."""
     everything, deep, publisher, other = [await connect(gw) for gw in (gw2, gw2, gw1, gw1)]
@@ -89,6 +91,7 @@ async def test_a_mebibyte_at_each_qos(
 
 
 @pytest.mark.parametrize("name", ["x" * 65_535, "\u20ac" * 21_845, "/" * 65_535], ids=lambda name: name[0])
+@pytest.mark.also_real
 async def test_maximum_length_topics_are_delivered(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, name: str
 ) -> None:
@@ -107,6 +110,7 @@ async def test_maximum_length_topics_are_delivered(
 
 
 @pytest.mark.parametrize("kind", ["device", "app"])
+@pytest.mark.also_real
 async def test_a_mebibyte_is_delayed_retained_and_queued(connect, gw1, gw2, topic, client_id, kind):
     payload = "x" * (LIMIT - 200)
     async with device(gw2, kind + client_id) as offline:

@@ -34,7 +34,6 @@ async def publish(raw, topic, numbers):
         assert (await raw.packet())[0] == 0x40
 
 
-@pytest.mark.long_repeats
 async def test_no_job_stays_with_workers_that_leave_under_load(gw1, gw2, topic, unique, kind):
     group, done, numbers = f"$share/workers/{topic}", [], itertools.count()
 
@@ -70,8 +69,7 @@ async def test_no_job_stays_with_workers_that_leave_under_load(gw1, gw2, topic, 
     assert sorted(map(int, done)) == list(range(count))
 
 
-@pytest.mark.parametrize("how", ["unsubscribe", pytest.param("disconnect", marks=pytest.mark.long)])
-@pytest.mark.long_repeats
+@pytest.mark.parametrize("how", ["unsubscribe", "disconnect"])
 async def test_a_backlog_goes_to_the_next_member_of_that_group_only(gw1, gw2, topic, unique, kind, how):
     group, name, count = f"$share/workers/{topic}", unique(kind), 2_200  # more than an edge buffers
     jobs = [str(number) for number in range(count)]

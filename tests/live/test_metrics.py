@@ -13,7 +13,11 @@ from tests.docs.metrics_page import families, page_label_values, page_metrics, s
 from tests.live.conftest import Connecting
 from tests.telemetry.scraping import Scrape
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.timeout(600, func_only=True),
+    pytest.mark.only_real("HTTP"),
+]
 
 
 def scrape_of(stack: Stack, part: str) -> Scrape:

@@ -18,6 +18,7 @@ pytestmark = [
         not (shutil.which("node") and (PROJECT / "node_modules").is_dir()),
         reason="MQTT.js is not installed: run `npm ci --prefix tests/live/mqttjs`",
     ),
+    pytest.mark.only_real("a foreign client"),
 ]
 
 

@@ -34,6 +34,7 @@ async def run_edge_node(gateway, group, number):
             assert await node.packet()
 
 
+@pytest.mark.also_real
 async def test_every_kind_of_subscriber_gets_each_node_in_sequence(connect, gw1, gw2, unique):
     group, hosts = f"spBv1.0/{unique('group')}", {}
     for kind in ("clean", "device", "app"):

@@ -15,7 +15,6 @@ from edge.mqtt.protocol import ProtocolVersion
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
 from tests.live.raw import raw_connection
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
@@ -127,7 +126,7 @@ async def test_response_to_raw_packet(gw1: MqttAddress, case: Case) -> None:
 
 
 @pytest.mark.parametrize("version", [4, 5])
-@pytest.mark.roles(*BOTH)
+@pytest.mark.also_real
 async def test_a_second_pubrel_gets_a_pubcomp(gw1: MqttAddress, topic: str, version: int) -> None:
     """After a completed exchange the packet identifier is unknown, which is not a protocol error."""
     publish = (
@@ -172,6 +171,7 @@ async def test_request_problem_information_0(gw1: MqttAddress) -> None:
         assert re.fullmatch("e0..8[12f]..1f.*", (await raw.until_end()).hex())
 
 
+@pytest.mark.only_real("memory")
 async def test_a_declared_packet_length_allocates_no_memory(
     stack_rss: Callable[[str], int], gw1: MqttAddress
 ) -> None:
@@ -185,6 +185,7 @@ async def test_a_declared_packet_length_allocates_no_memory(
 
 
 @pytest.mark.roles("combined+edge")
+@pytest.mark.only_real("memory")
 async def test_incomplete_packets_use_bounded_memory_and_time_out(
     stack_rss: Callable[[str], int], gw1: MqttAddress, topic: str
 ) -> None:

@@ -17,7 +17,6 @@ from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import eventually
 from tests.live.raw import drain_uplink
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
@@ -28,6 +27,7 @@ pytestmark = pytest.mark.integration
 )
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 @pytest.mark.parametrize("qos", [1, 2])
+@pytest.mark.also_real
 async def test_queued_messages_are_delivered_on_reconnect(
     connect: Connecting,
     gw1: MqttAddress,
@@ -80,7 +80,7 @@ async def test_a_clean_session_discards_the_persistent_one(
 
 
 @pytest.mark.mqtt(v3="3.3.1-1 4.4.0-1 4.6.0-1")
-@pytest.mark.roles(*BOTH)
+@pytest.mark.also_real
 async def test_qos_flows_resume_after_a_lost_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
@@ -110,7 +110,6 @@ async def test_qos_flows_resume_after_a_lost_connection(
     [(2, PubAck), (1, PubRec), (2, PubComp)],
     ids=lambda value: getattr(value, "__name__", value),
 )
-@pytest.mark.roles(*BOTH)
 async def test_a_wrong_acknowledgement_does_not_complete_the_flow(
     connect: Connecting,
     gw1: MqttAddress,
@@ -142,7 +141,6 @@ async def test_a_wrong_acknowledgement_does_not_complete_the_flow(
 
 
 @pytest.mark.mqtt(v3="4.3.3-2")
-@pytest.mark.roles(*BOTH)
 async def test_a_qos_2_publish_resent_after_reconnect_is_delivered_once(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:  # I5
@@ -214,6 +212,7 @@ async def test_qos_0_is_not_queued(
 
 
 @pytest.mark.mqtt(v5="4.1.0-2")
+@pytest.mark.also_real
 async def test_the_session_expires(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:

@@ -9,7 +9,6 @@ from edge.mqtt.writing import write_packet
 from tests.live.device import device
 from tests.live.peers import V3_1_1
 from tests.live.raw import raw_connection
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
@@ -24,6 +23,7 @@ def send_and_close(address, *packets):
 
 
 @pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.also_real
 async def test_publishes_before_a_close_arrive(connect, gw1, gw2, topic, client_id, clean):
     subscriber = await connect(gw2)
     await subscriber.subscribe(topic)
@@ -45,7 +45,6 @@ async def test_a_lone_connect_before_a_close_creates_the_session(gw1, gw2, clien
         assert second.connack == encode(ConnAck(session_present=True))
 
 
-@pytest.mark.roles(*BOTH)
 async def test_a_retained_message_precedes_what_the_subscriber_publishes_next(gw1, topic, client_id):
     async with device(gw1, client_id, V3_1_1) as client:
         subscribe = Subscribe(1, (Subscription(topic),))

@@ -22,6 +22,7 @@ PROPERTIES = Properties(
 
 @pytest.mark.mqtt(v5="3.3.2-4 3.3.2-15 3.3.2-16 3.3.2-17 3.3.2-18 3.3.2-20")
 @pytest.mark.parametrize("qos", [0, 1, 2])
+@pytest.mark.also_real
 async def test_all_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, qos: int
 ) -> None:

@@ -9,6 +9,7 @@ from tests.live.test_pausing_readers import PICTURE, stop_reading
 pytestmark = pytest.mark.integration
 
 
+@pytest.mark.also_real
 async def test_pictures_and_states_arrive_after_a_pause(connect, gw1, gw2, topic):
     publisher, watcher = await connect(gw1), await connect(gw2)
     await watcher.subscribe(topic, qos=0)

@@ -24,9 +24,8 @@ from tests.live.conftest import Connecting
 from tests.live.peers import V3_1, V3_1_1, V5, Peer, eventually, sibling, within
 from tests.live.raw import drain_uplink, raw_connection
 from tests.live.test_properties import PROPERTIES
-from tests.roles import BOTH
 
-pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
+pytestmark = pytest.mark.integration
 
 PERSISTENT = Properties(session_expiry_interval=600)
 
@@ -64,6 +63,7 @@ async def until(peer: Peer, publisher: Peer, topic: str) -> list[tuple[str, bool
     v3="3.3.1-5 3.3.1-6 3.3.1-8 3.3.1-10 3.3.1-11 3.3.1-12", v5="3.3.1-5 3.3.1-6 3.3.1-7 3.3.1-8 3.3.1-9"
 )
 @pytest.mark.parametrize("version", [V3_1, V3_1_1, V5])
+@pytest.mark.also_real
 async def test_the_last_message_is_retained_across_gateways_until_deleted(
     connect: Connecting,
     gw1: MqttAddress,
@@ -183,7 +183,7 @@ async def test_retain_handling(
 @pytest.mark.mqtt(v3="3.8.4-3")
 @pytest.mark.parametrize(
     ("kind", "count"),
-    [("clean", 30), ("device", 5), ("app", 3), pytest.param("device", 30, marks=pytest.mark.long)],
+    [("clean", 30), ("device", 5), ("app", 3), ("device", 30)],
 )
 async def test_subscribing_again_in_traffic_loses_nothing(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, kind: str, count: int
@@ -201,7 +201,6 @@ async def test_subscribing_again_in_traffic_loses_nothing(
     assert [is_copy for _, is_copy in came] == [False, True] * count  # each copy follows its live message
 
 
-@pytest.mark.long_repeats
 async def test_expiry(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
     """The expiry interval counts down, and an expired message is also deleted from Kafka."""
     publisher, early, late = await connect(gw1), await connect(gw2), await connect(gw2)
@@ -283,7 +282,6 @@ async def test_an_oversized_message_is_not_retained(
     assert seen(await subscriber.take()) == [("before", True)]
 
 
-@pytest.mark.long_repeats
 async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -314,7 +312,6 @@ async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     await asyncio.gather(*(publishers[0].publish(one, b"", retain=True) for one in topics))
 
 
-@pytest.mark.long_repeats
 async def test_a_retained_counter_never_goes_backwards_for_new_subscribers(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
@@ -363,8 +360,6 @@ async def test_a_persistent_session_gets_unacknowledged_retained_copies_again(
         assert message.properties.subscription_identifiers == (77,)
 
 
-@pytest.mark.roles("combined+edge")
-@pytest.mark.long
 async def test_a_slow_client_gets_more_retained_messages_than_its_queue_limit(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

@@ -34,7 +34,7 @@ from tests.live.raw import Raw
 from tests.live.secured import PASSWORD, Secured, secured_gateways
 from tests.live.test_foreign_clients import PahoClient
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.only_real("TLS, foreign clients and gateways of its own")]
 
 PERSISTENT = {"properties": Properties(session_expiry_interval=600), "clean_start": False}
 Transport = Literal["tcp", "websockets"]

@@ -35,8 +35,6 @@ async def end(here: Device, how: str) -> None:
 
 
 @pytest.mark.parametrize("how", [GOODBYE, FIN, CUT])
-@pytest.mark.roles("edge+combined")
-@pytest.mark.long_repeats
 async def test_expiry_starts_at_disconnect(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, how: str
 ) -> None:
@@ -62,8 +60,6 @@ async def test_expiry_starts_at_disconnect(
 
 @pytest.mark.parametrize("how", [GOODBYE, FIN, CUT])
 @pytest.mark.parametrize("expiry", [0, FOR_EVER])
-@pytest.mark.roles("combined+edge")
-@pytest.mark.long
 async def test_the_last_connect_sets_the_expiry(
     gw1: MqttAddress, gw2: MqttAddress, client_id: str, expiry: int, how: str
 ) -> None:

@@ -35,6 +35,7 @@ def union(sets: list[set[Peer]]) -> set[Peer]:
     return set().union(*sets)
 
 
+@pytest.mark.also_real
 async def test_each_group_uses_its_own_strategy(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

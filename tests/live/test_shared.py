@@ -48,6 +48,7 @@ def together(got: list[list[str]]) -> list[str]:
 
 
 @pytest.mark.parametrize("qos", range(3))
+@pytest.mark.also_real
 async def test_clean_session_members_share_messages(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, group: str, qos: int
 ) -> None:
@@ -68,6 +69,7 @@ async def test_clean_session_members_share_messages(
     assert sorted(await other.payloads(120), key=int) == sorted(sent * 2, key=int)
 
 
+@pytest.mark.also_real
 async def test_messages_are_queued_while_all_members_are_offline(
     connect: Connecting,
     gw1: MqttAddress,

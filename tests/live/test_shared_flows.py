@@ -11,7 +11,6 @@ from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from tests.live.conftest import Connecting
 from tests.live.device import V5, device
 from tests.live.raw import drain_uplink
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
@@ -37,7 +36,6 @@ async def test_each_member_has_its_own_qos(
 
 
 @pytest.mark.mqtt(v5="4.8.2-4 4.8.2-5")
-@pytest.mark.roles(*BOTH)
 async def test_a_message_of_qos_2_stays_with_its_member(
     connect: Connecting,
     gw1: MqttAddress,

@@ -48,6 +48,7 @@ async def publish_and_take(publisher: Peer, healthy: Peer, topic: str) -> None:
 
 @pytest.mark.timeout(240, func_only=True)
 @pytest.mark.roles("combined+edge")
+@pytest.mark.only_real("memory")
 async def test_a_slow_consumer_does_not_affect_others(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -73,6 +74,7 @@ async def test_a_slow_consumer_does_not_affect_others(
 
 @pytest.mark.timeout(240, func_only=True)
 @pytest.mark.roles("combined+edge")
+@pytest.mark.only_real("memory")
 async def test_qos_0_is_not_queued_for_offline_sessions(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -122,6 +124,7 @@ async def junk(address: MqttAddress, seed: int) -> None:
 
 
 @pytest.mark.roles("edge+combined")
+@pytest.mark.only_real("memory")
 async def test_junk_connections_do_not_affect_others(
     stack: Stack,
     connect: Connecting,
@@ -147,7 +150,6 @@ async def test_junk_connections_do_not_affect_others(
     assert await healthy.payloads() == ["still there"]
 
 
-@pytest.mark.roles("edge+combined")
 async def test_a_connection_without_connect_times_out(gw1: MqttAddress) -> None:
     """A connection without a CONNECT is closed in reasonable time (section 3.1.4), ten seconds here."""
     async with raw_connection(gw1) as silent, raw_connection(gw1) as half:

@@ -10,12 +10,12 @@ from edge.mqtt.protocol import ProtocolVersion
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, sibling
 from tests.live.raw import drain_uplink
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
 
 @pytest.mark.mqtt(v3="4.7.2-1", v5="4.7.2-1")
+@pytest.mark.also_real
 async def test_leading_wildcards_and_dollar_topics(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -87,7 +87,6 @@ async def test_no_local(
 
 
 @pytest.mark.mqtt(v3="3.3.1-9", v5="3.3.1-12 3.3.1-13")
-@pytest.mark.roles(*BOTH)
 async def test_retain_as_published(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

@@ -59,6 +59,7 @@ async def test_leading_wildcards_never_match_what_the_broker_publishes(
     assert not any(message.topic == told for message in await came_until(one, fence))
 
 
+@pytest.mark.also_real
 async def test_connect_and_disconnect_events(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, unique: Callable[[str], str]
 ) -> None:
@@ -148,6 +149,7 @@ async def test_each_gateway_writes_its_counters(
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.only_real("the Spark router's reports")
 async def test_gateways_and_the_router_report_their_state(
     connect: Connecting, stack: Stack, topic: str
 ) -> None:

@@ -14,9 +14,8 @@ from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, Device, device, numbered, publish_all
 from tests.live.peers import sibling
 from tests.live.raw import raw_connection
-from tests.roles import BOTH
 
-pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
+pytestmark = pytest.mark.integration
 
 ROUNDS = 20
 FAREWELL = {V3_1_1: "", V5: "e0..8e.*"}
@@ -29,8 +28,6 @@ def check_farewell(came: bytes, version: int) -> None:
 
 
 @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
-@pytest.mark.roles("edge+combined")
-@pytest.mark.long_repeats
 async def test_a_session_that_dies_with_its_connection_is_not_handed_over(
     connect: Connecting,
     gw1: MqttAddress,
@@ -63,6 +60,7 @@ async def test_a_session_that_dies_with_its_connection_is_not_handed_over(
 
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
+@pytest.mark.also_real
 async def test_one_client_id_on_two_gateways(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:
@@ -87,7 +85,6 @@ async def test_one_client_id_on_two_gateways(
 
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
-@pytest.mark.long_repeats
 async def test_repeated_takeovers_leave_one_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:

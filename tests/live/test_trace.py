@@ -19,7 +19,11 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from tests.live.conftest import Connecting
 from tests.live.peers import within
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.timeout(600, func_only=True),
+    pytest.mark.only_real("other programs"),
+]
 
 STEPS = {"appended", "routed", "sent", "acknowledged"}
 Steps = Callable[[], Awaitable[dict[str, Any]]]

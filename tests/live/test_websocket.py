@@ -20,7 +20,6 @@ from edge.mqtt.writing import write_packet
 from tests.live.conftest import Connecting
 from tests.live.peers import within
 from tests.live.test_foreign_clients import PahoClient
-from tests.roles import BOTH
 
 pytestmark = pytest.mark.integration
 
@@ -55,6 +54,7 @@ async def close_code(client: ClientConnection) -> int:
 
 
 @pytest.mark.parametrize("version", [paho.MQTTv31, paho.MQTTv311, paho.MQTTv5])
+@pytest.mark.only_real("a foreign client")
 def test_paho_over_websocket(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Callable[[str], str], version: int
 ) -> None:
@@ -126,6 +126,7 @@ async def test_packets_span_and_share_frames(
 
 
 @pytest.mark.roles("edge+combined")
+@pytest.mark.only_real("memory")
 async def test_a_slow_client_costs_bounded_memory(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: Connecting, stack_rss: Callable[[str], int]
 ) -> None:
@@ -157,7 +158,6 @@ async def test_a_slow_client_costs_bounded_memory(
         assert delivered > 1_000 * 30_000
 
 
-@pytest.mark.roles("combined+edge")
 async def test_junk_and_idle_connections_are_closed(gw1: MqttAddress) -> None:
     """A partial request or a missing CONNECT hits the connect timeout; non-HTTP input is closed at once."""
 
@@ -180,7 +180,6 @@ async def test_junk_and_idle_connections_are_closed(gw1: MqttAddress) -> None:
     assert code == 1000
 
 
-@pytest.mark.roles(*BOTH)
 async def test_any_path_connects(gw1: MqttAddress) -> None:
     """As in Mosquitto, whose clients often give none."""
     for path in ("", "/ws"):

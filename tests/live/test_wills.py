@@ -15,9 +15,8 @@ from edge.mqtt.properties import Properties
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, Peer, sibling
 from tests.live.raw import Raw, raw_connection
-from tests.roles import BOTH
 
-pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
+pytestmark = pytest.mark.integration
 
 FIN = ""
 
@@ -46,6 +45,7 @@ async def client_with_will(
         (4, FIN, True),
     ],
 )
+@pytest.mark.also_real
 async def test_will_publication_depends_on_how_the_connection_ends(
     connect: Connecting,
     gw1: MqttAddress,
@@ -69,7 +69,6 @@ async def test_will_publication_depends_on_how_the_connection_ends(
     assert await watcher.payloads(1 + is_published) == ["gone"] * is_published + ["fence"]
 
 
-@pytest.mark.long_repeats
 async def test_a_takeover_publishes_the_will_once(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -86,7 +85,6 @@ async def test_a_takeover_publishes_the_will_once(
     await watcher.publish(topic, b"", retain=True)
 
 
-@pytest.mark.roles("edge+combined")
 async def test_will_delay_timing(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
     """Each client that comes back does so on another gateway."""
     loop = asyncio.get_running_loop()
@@ -127,6 +125,7 @@ async def test_will_delay_timing(connect: Connecting, gw1: MqttAddress, gw2: Mqt
     assert await watcher.payloads(len(names)) == ["end"] * len(names)
 
 
+@pytest.mark.also_real
 async def test_a_delayed_will_carries_its_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -180,7 +179,6 @@ async def closed_at(raw: Raw) -> float:
 
 
 @pytest.mark.mqtt(v3="3.1.2-24", v5="3.1.2-22")
-@pytest.mark.roles("edge+combined")
 async def test_keep_alive_counts_packets_from_the_client(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -218,7 +216,6 @@ async def send_now_and_then(raw: Raw, feeder: Peer) -> None:
         await asyncio.sleep(0.5)
 
 
-@pytest.mark.roles("combined+edge")
 async def test_keep_alive_0_disables_the_timeout(gw1: MqttAddress, topic: str) -> None:
     """In MQTT 3.1.1, a connection with keep alive 0 outlasts one with keep alive 1."""
     async with (

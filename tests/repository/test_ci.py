@@ -13,6 +13,15 @@ from tests.upgrade.release import LATEST
 pytestmark = pytest.mark.integration
 
 REQUIRED = {
+    "an application": "tests/live/test_applications.py",
+    "a delayed message": "tests/live/test_delayed.py",
+    "an exclusive subscription": "tests/live/test_exclusive.py",
+    "foreign clients": "tests/live/test_foreign_clients.py",
+    "a persistent session": "tests/live/test_persistent_sessions.py",
+    "a retained message": "tests/live/test_retained.py",
+    "a shared subscription": "tests/live/test_shared.py",
+    "a takeover": "tests/live/test_takeover.py",
+    "a will": "tests/live/test_wills.py",
     "a gateway kill": "tests/live/failures/test_recovery.py::test_a_gateway_kill",
     "a coordinator kill": "tests/live/failures/test_recovery.py::test_killing_every_coordinator_under_an_edge",
     "a Kafka kill": "tests/live/failures/test_recovery.py::test_a_kafka_kill",

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import NamedTuple
 
 from contracts import json_text
@@ -50,8 +51,17 @@ class Table:
 
     def matching(self, topic):
         if topic not in self._by_topic:
-            self._by_topic[topic] = [route for route in self.routes if matches(route.filter, topic)]
+            levels = dict.fromkeys((topic.partition("/")[0], "+", "#"))
+            candidates = (route for level in levels for route in self._by_first_level.get(level, ()))
+            self._by_topic[topic] = [route for route in candidates if matches(route.filter, topic)]
         return self._by_topic[topic]
+
+    @cached_property
+    def _by_first_level(self):
+        found = defaultdict(list)
+        for route in self.routes:
+            found[route.filter.partition("/")[0]].append(route)
+        return found
 
 
 def routes_in(subscriptions, lists=NO_LISTS):

@@ -19,7 +19,7 @@ from tests.live.differential.scenarios import SCENARIOS, scenario
 from tests.live.differential.script import Script, Step, jobs_topic
 from tests.new_topics import await_leaders
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.only_real("Mosquitto")]
 
 CONCURRENT_SCRIPTS = 8
 TIMEOUT = float(os.environ.get("DIFFERENTIAL_TIMEOUT", Broker.step_timeout))

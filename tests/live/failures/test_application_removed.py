@@ -19,6 +19,7 @@ from tests.live.peers import eventually
 pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
 
+@pytest.mark.also_real
 async def test_removing_an_application_does_not_affect_other_subscribers(
     stack: Stack,
     connect: Connecting,

@@ -20,7 +20,11 @@ from admin.stack.supervisor import Supervisor
 from contracts.kafka_topics import KafkaTopics
 from tests.live.conftest import Connecting
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.timeout(360, func_only=True),
+    pytest.mark.only_real("the Spark router"),
+]
 
 
 async def test_messages_published_before_the_first_router_start_are_delivered(

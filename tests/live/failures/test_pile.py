@@ -14,7 +14,11 @@ from contracts.publish_record import PublishRecord, encode_headers
 from tests.live.conftest import Connecting
 from tests.live.peers import Peer
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.timeout(600, func_only=True),
+    pytest.mark.only_real("the Spark router's memory"),
+]
 
 MESSAGES, BYTES = 400_000, 1_024
 """In the JVM's memory they would take more than the 640 MiB that it has."""

@@ -21,7 +21,11 @@ from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS, SECONDS_TO_COME_BACK
 from tests.live.peers import Peer, eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.timeout(360, func_only=True),
+    pytest.mark.only_real("the Spark router"),
+]
 
 TOPICS = KafkaTopics()
 OFFSETS = itertools.count()

@@ -23,6 +23,7 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
 
 @pytest.mark.usefixtures("loses_a_gateway")
+@pytest.mark.also_real
 async def test_a_gateway_kill_ends_its_connections(stack, connect):
     await kill_during(
         stack,
@@ -41,7 +42,6 @@ async def test_a_gateway_kill_ends_its_connections(stack, connect):
     )
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("loses_a_gateway")
 async def test_a_gateway_kill_under_traffic_loses_nothing(stack, connect):
     await kill_during(
@@ -57,6 +57,7 @@ async def test_a_gateway_kill_under_traffic_loses_nothing(stack, connect):
     )
 
 
+@pytest.mark.also_real
 async def test_killing_every_coordinator_under_an_edge_loses_nothing(stack, connect):
     await kill_during(
         stack,
@@ -72,6 +73,7 @@ async def test_killing_every_coordinator_under_an_edge_loses_nothing(stack, conn
 
 
 @pytest.mark.usefixtures("disturbs_kafka")
+@pytest.mark.also_real
 async def test_a_kafka_kill_loses_nothing(stack, connect):
     await kill_during(
         stack,
@@ -85,6 +87,7 @@ async def test_a_kafka_kill_loses_nothing(stack, connect):
     )
 
 
+@pytest.mark.also_real
 async def test_a_router_kill_loses_nothing(stack, connect):
     await kill_during(
         stack,
@@ -97,6 +100,9 @@ async def test_a_router_kill_loses_nothing(stack, connect):
     )
 
 
-@pytest.mark.parametrize("part", ["valkey", pytest.param("sink", marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    "part", ["valkey", pytest.param("sink", marks=[pytest.mark.also_real, pytest.mark.long])]
+)
+@pytest.mark.also_real
 async def test_persistent_sessions_survive_a_kill_of_the_store_or_its_sink(stack, connect, part):
     await kill_during(stack, connect, [part], persistent.sessions_get_every_message)

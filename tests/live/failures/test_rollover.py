@@ -19,6 +19,7 @@ SECONDS = BATCHES * 10.0 + 5.0
 
 
 @pytest.mark.mqtt(v3="4.6.0-6", v5="4.6.0-5 4.6.0-6")
+@pytest.mark.also_real
 async def test_messages_arrive_once_and_in_order_across_rollovers(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

@@ -15,7 +15,11 @@ from edge.mqtt.packets import Publish
 from sluicemq.formats.headers import Headers
 from tests.live.conftest import Connecting
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.timeout(360, func_only=True),
+    pytest.mark.only_real("the Spark router"),
+]
 
 SECONDS_TO_GET_PAST = 300.0
 """The sink waits 10 s for a missing Kafka topic; then the query is restarted without it."""

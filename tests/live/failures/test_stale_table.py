@@ -17,7 +17,11 @@ from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.peers import eventually, sibling, within
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.timeout(360, func_only=True),
+    pytest.mark.only_real("the Spark router"),
+]
 
 TIMEOUT = 150.0
 NEW_TABLES = 2

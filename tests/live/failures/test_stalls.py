@@ -23,6 +23,7 @@ MEBIBYTE = 1 << 20
 
 
 @pytest.mark.usefixtures("loses_a_gateway")
+@pytest.mark.also_real
 async def test_a_stalled_gateway_disconnects_its_clients_and_duplicates_no_publish(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -52,6 +53,7 @@ async def test_a_stalled_gateway_disconnects_its_clients_and_duplicates_no_publi
 
 
 @pytest.mark.usefixtures("disturbs_kafka")
+@pytest.mark.also_real
 async def test_publishes_subscribes_and_connects_wait_while_kafka_is_stalled(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -101,6 +103,7 @@ async def ping_for_a_while(*peers: Peer, seconds: float = 8.0) -> None:
 
 @pytest.mark.long
 @pytest.mark.usefixtures("disturbs_kafka")
+@pytest.mark.only_real("memory")
 async def test_a_flood_during_a_kafka_stall_uses_bounded_memory(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

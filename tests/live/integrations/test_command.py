@@ -17,7 +17,7 @@ from kafkaio.topics import create_topics
 from tests.edge.integrations.systems import HttpEndpoint, url, written
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.only_real("other programs")]
 
 COMMAND = [sys.executable, "-m", "admin", "integrate"]
 

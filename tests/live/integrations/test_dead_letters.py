@@ -22,7 +22,7 @@ from kafkaio.ranges import RangeReader
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.only_real("HTTP and other programs")]
 
 
 @pytest.fixture

@@ -27,7 +27,11 @@ BURST, BACKLOG, TOPICS = 300, 2_500, 5
 REMOTES = {"v5": ("mosquitto", "5"), "v3": ("mosquitto", "3.1.1"), "nats": ("nats-server", "3.1.1")}
 WEBHOOKS = {"single": 1, "batches": 100, "healthy": 500}
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(600 + OUTAGE_SECONDS)]
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.timeout(600 + OUTAGE_SECONDS),
+    pytest.mark.only_real("HTTP and other programs"),
+]
 
 
 class Numbers:

@@ -12,7 +12,7 @@ from edge.mqtt.properties import Properties
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.only_real("HTTP")]
 
 
 async def test_a_restart_repeats_a_message_with_its_id(stack, connect, topic, unique, tmp_path):

@@ -77,6 +77,12 @@ class AdminClient(Client):
     def list_groups(self, group, timeout=-1):
         return self._call(lambda answer: answer(_describe_group(group)), timeout)
 
+    def describe_consumer_groups(self, names, request_timeout=None):
+        def describe(name):
+            return SimpleNamespace(group_id=name, members=list(broker.groups[name].members.values()))
+
+        return self._request(names, describe, request_timeout)
+
     def _request(self, subjects, act, timeout):
         """A future for each subject, with what `act` returns or raises for it in the broker."""
         futures = {subject: Future() for subject in subjects}

@@ -1,0 +1,1 @@
+"""Runs ordinary tests in a simulated process, where `stack` and `kafka` are simulated too."""

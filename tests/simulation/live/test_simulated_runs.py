@@ -1,0 +1,59 @@
+"""Runs the live tests and Kafka's contract tests on the simulation. Each start costs seconds, so there are few."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+MAIN_FEATURES = (
+    "tests/live/test_delayed.py::test_delayed_messages_arrive_when_due_with_their_properties",
+    "tests/live/test_persistent_sessions.py::test_qos_flows_resume_after_a_lost_connection",
+    "tests/live/test_applications.py::test_qos_flows_resume_after_a_lost_connection",
+    "tests/live/test_retained.py::test_the_last_message_is_retained_across_gateways_until_deleted",
+    "tests/live/test_shared.py::test_clean_session_members_share_messages",
+    "tests/live/test_takeover.py::test_one_client_id_on_two_gateways",
+    "tests/live/test_wills.py::test_will_publication_depends_on_how_the_connection_ends",
+)
+CONTRACT = "tests/simulation/kafka/test_contract.py"
+_PASSED = "PASSED "
+
+
+def run(root, module, *arguments):
+    """The lines of a pytest run's output. If it fails, so does the caller."""
+    command = [sys.executable, "-m", module, "--quiet", "-p", "no:cacheprovider", *arguments]
+    environment = os.environ | {"PYTHONHASHSEED": "0"}  # It spares the simulation a second start.
+    finished = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
+    lines = (finished.stdout + finished.stderr).splitlines()
+    if finished.returncode:
+        report = [line for line in lines if not line.startswith(_PASSED)]
+        pytest.fail(
+            "\n".join([*report, f"To repeat it: python -m {module} {' '.join(arguments)}"]), pytrace=False
+        )
+    return lines
+
+
+def passed_on_the_simulation(root, *arguments):
+    lines = run(root, "tests.simulation.live", "--tb=short", "--maxfail=5", "-rap", *arguments)
+    return {line.removeprefix(_PASSED) for line in lines if line.startswith(_PASSED)}
+
+
+def collected(root, *arguments):
+    return {line for line in run(root, "pytest", "--collect-only", *arguments) if line.startswith("tests/")}
+
+
+def test_the_model_keeps_the_contract_and_the_main_features_work(pytestconfig):
+    passed = passed_on_the_simulation(pytestconfig.rootpath, CONTRACT, *MAIN_FEATURES)
+    for wanted in CONTRACT, *MAIN_FEATURES:
+        assert any(test.startswith(wanted) for test in passed), wanted
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(1_200)  # about 600 cases, on a machine that also runs a stack
+def test_every_live_test_passes_on_the_simulation_or_runs_on_a_real_stack(pytestconfig):
+    root = pytestconfig.rootpath
+    simulated = passed_on_the_simulation(root, "tests/live")
+    assert simulated
+    assert collected(root, "tests/live", "--real-stack") == simulated | collected(root, "tests/live")
