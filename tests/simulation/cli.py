@@ -53,8 +53,12 @@ def main():
     is_search = given.minutes is not None or given.count is not None
     if is_search and given.log:
         parser.error("--log is for one seed: leave out --minutes and --count")
-    if given.jobs < 1:
-        parser.error("--jobs must be at least 1")
+    for name in ("minutes", "count", "jobs"):
+        if (value := getattr(given, name)) is not None and value <= 0:
+            parser.error(f"--{name} must be above 0")
+    for file in filter(None, (given.log, given.unreached)):
+        if not file.parent.is_dir():
+            parser.error(f"the folder of {file} does not exist: create it")
     if given.seed is None:
         given.seed = int(system.real_time())
     prepare()

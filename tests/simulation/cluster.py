@@ -20,6 +20,7 @@ from edge.gateway.settings.config import GatewayConfig
 from kafkaio.agreement import Agreement
 from kafkaio.settings_log import SettingsLog
 from kafkaio.topics import create_topics
+from telemetry.node import status_reporter
 from telemetry.node.observed import Observed
 from tests.simulation import store
 from tests.simulation.machine.event_loop import EventLoop
@@ -157,6 +158,9 @@ class Cluster:
             self._ready(self.components[scheduler.process.name])
 
         Observed.watch = watched
+        status_reporter.resident_bytes = lambda: (
+            100 << 20
+        )  # The real size would vary, and with it a record's.
         server.crash = lambda _name, error: self._crash(error)
         server._return_free_memory = partial(asyncio.sleep, 0)
         threading.excepthook = lambda failure: self._crash(failure.exc_value)

@@ -20,8 +20,8 @@ from tests.simulation.report import has_message, message_in
 @dataclass(frozen=True)
 class KnownFault:
     description: str
-    seed: int
-    """One that finds it."""
+    seeds: tuple[int, ...]
+    """Some that have found it. There are several, because any change to the product changes their histories."""
     explains: Callable
     """Takes the scenario, the run and a violation."""
 
@@ -60,6 +60,19 @@ def _waits_for_other_groups(scenario, run, violation):
     return wait is not None and wait.answer == SHARED and "many_groups" in scenario.features
 
 
+def _has_a_raised_qos(_scenario, run, violation):
+    def has_left(session):
+        return any(
+            change.qos is None and change.filter.startswith(SHARE_PREFIX) for change in session.changes
+        )
+
+    members = (
+        session.client for session in run.history.sessions if session.is_persistent and has_left(session)
+    )
+    is_too_high = violation.text.endswith("without a subscription for QoS 2")
+    return is_too_high and any(f" reached {member}@" in violation.text for member in members)
+
+
 def _wait_in(run, violation):
     """A visit's answers come one after the other, and the violation names the visit and the answer."""
     waits = run.history.waits if violation.guarantee == Guarantee.BYSTANDERS else ()
@@ -70,22 +83,27 @@ def _wait_in(run, violation):
 KNOWN_FAULTS = {
     "parked-loss": KnownFault(
         "The store trims a share group's parked messages although a member is connected.",
-        50,
+        (50,),
         _is_trimmed_while_parked,
     ),
     "store-wait": KnownFault(
         "The session owner and the dispatcher read the store themselves, so clean clients wait while it is away.",
-        46,
+        (46,),
         _waits_for_the_store,
     ),
     "parked-stall": KnownFault(
         "The dispatcher serves one client's many parked groups one by one, and all other groups wait.",
-        67,
+        (67,),
         _waits_for_other_groups,
+    ),
+    "raised-qos": KnownFault(
+        "A member that has left its share group gets a remaining message at QoS 2, although it had asked for QoS 1.",
+        (91,),
+        _has_a_raised_qos,
     ),
     "unanswered-publish": KnownFault(
         "A connection is closed for a bad packet before its earlier publishes are answered, so they are repeated.",
-        41,
+        (41,),
         lambda _scenario, _run, violation: violation.kind == "before a bad packet",
     ),
 }

@@ -89,13 +89,26 @@ def _check_clean_sessions(evidence: Evidence) -> Iterator[Case]:
     ]
     for counter, size, most in (
         ("disconnected_slow", 1, sum(count > queued for count in unreceived)),
-        ("dropped_disconnected", queued, sum(unreceived)),
+        ("dropped_disconnected", queued, sum(unreceived) + _unreceived_at_qos_0(evidence)),
     ):
         losses = [
             Loss(f"the overflow of {one.client} at {one.ended_at:.1f} s", one.ended_at, size)
             for one in overflowed
         ]
         yield from _check_counter(evidence, counter, losses, most)
+
+
+def _unreceived_at_qos_0(evidence: Evidence) -> int:
+    """A persistent session does not keep these either, so they too can end with a connection."""
+    persistent = (subscriber for subscriber in evidence.subscribers if subscriber.session.is_persistent)
+    return sum(
+        message.max_copies
+        for subscriber in persistent
+        for topic in subscriber.receptions
+        for message in topic.messages
+        if message.number not in topic.first_at
+        and (message.qos == 0 or 0 in topic.levels(message.sent_at, message.routed_at))
+    )
 
 
 def _unreceived(evidence: Evidence, subscriber: Subscriber) -> int:
