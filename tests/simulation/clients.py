@@ -17,6 +17,12 @@ from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.writing import write_packet
+from tests.simulation.hasty_clients import (
+    HastyPublisher,
+    HastyPublisherPlan,
+    HastySubscriber,
+    HastySubscriberPlan,
+)
 
 _FORGETTING = 0.05
 _MOST_FORGOTTEN = 2
@@ -170,6 +176,8 @@ _CLIENTS = {
     CarelessPlan: Careless,
     RestartingPlan: Restarting,
     SweepingPlan: Sweeping,
+    HastyPublisherPlan: HastyPublisher,
+    HastySubscriberPlan: HastySubscriber,
 }
 
 
@@ -184,6 +192,8 @@ class Bystanders:
         """`pause` is the mean time between two of them, in seconds."""
         self._context, self._pause = context, pause
         self._choice = context.options.random("bystanders")
+        self._are_pipelining = context.options.random("pipelining").random() < 0.3
+        """Whether they publish without waiting for their SUBACK (I15)."""
         context.history.waits = []
 
     async def run(self):
@@ -224,7 +234,14 @@ class Bystanders:
             )
             try:
                 filters = Subscription(f"{name}/own", 1), Subscription(f"$share/{name}/{name}/shared", 1)
-                await wait_for(history.SUBACK, client.subscribe(*filters))
+                subscribing = asyncio.ensure_future(client.subscribe(*filters))
+                if self._are_pipelining:
+                    await asyncio.sleep(0)
+                    client.publish(f"{name}/own", b"", 0)
+                await wait_for(history.SUBACK, subscribing)
+                if self._are_pipelining:
+                    await wait_for(history.MESSAGE, arrival(f"{name}/own"))
+                    inbox.clear()
                 for topic, answer in ((f"{name}/own", history.MESSAGE), (f"{name}/shared", history.SHARED)):
                     await wait_for(history.PUBACK, client.publish(topic, b"", 1))
                     await wait_for(answer, arrival(topic))

@@ -11,6 +11,7 @@ from functools import partial
 
 from bench.chaos.context import until
 from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
+from coordinator.fencing import node_transactional_id
 from tests.simulation import retention, store
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.event_loop import send_signal
@@ -20,6 +21,11 @@ _DURATIONS = ((0.2, 2.0), (2.0, 8.0), (8.0, 18.0))
 """Seconds below, around and beyond a session timeout or a lease."""
 _TAKEOVER = (1.0, 4.0)
 """Seconds after which a standby router starts."""
+_UNTIL_LOST = ((11.0, 16.0),)
+"""Seconds in which a gateway is declared lost, and its clients continue elsewhere."""
+_LATE_READER = 0.3
+_UNEVEN = (0.0, 0.0, 0.01, 0.04)
+"""Seconds each way. They are more than a write takes, and less than any fault."""
 _IN_USE = 2.0
 """A Kafka client that has made a request within so many seconds is worth slowing down."""
 
@@ -86,9 +92,9 @@ class Stage:
         failure.ended_at = timeline.now()
         timeline.announce(f"FAULT {name} is over")
 
-    async def hold(self, node=None):
+    async def hold(self, node=None, durations=_DURATIONS):
         """Let a fault last, while most of a node's clients lose their patience and move."""
-        seconds = self.random.uniform(*self.random.choice(_DURATIONS))
+        seconds = self.random.uniform(*self.random.choice(durations))
         await asyncio.sleep(patience := self.random.uniform(0, min(seconds, 2.0)))
         for client in self._clients:
             if client.is_ready and client.node == node and self.random.random() < 0.6:
@@ -102,6 +108,18 @@ class Stage:
             await asyncio.sleep(self.random.uniform(0, 0.004))
             if any(client.used_at > since and hasattr(client, "produce") for client in clients):
                 return
+
+    async def committing_node(self):
+        """The next gateway that works on a transaction for its clients, such as a QoS 2 publish. None if none does."""
+        cluster, since = self.cluster, scheduler.now
+        for _ in range(1_000):
+            await asyncio.sleep(self.random.uniform(0, 0.004))
+            for name in cluster.gateways:
+                own_id = node_transactional_id(cluster.topics, name)
+                used = (client for client in broker.links[name].clients if client.used_at > since)
+                if any(client.config.get("transactional.id") == own_id for client in used):
+                    return name
+        return None
 
     async def _new_delivery(self):
         topics, since = self.context.history.published.values(), self.context.timeline.now()
@@ -119,6 +137,22 @@ def _frozen(process):
     process.freeze()
     yield
     process.resume()
+
+
+def _readers(name):
+    return [
+        client for client in broker.links[name].clients if hasattr(client, "assign") and not client.is_closed
+    ]
+
+
+async def _recover_unevenly(stage, name):
+    """Each Kafka client has its own connection. So a node can write for a while before it reads that it was lost."""
+    late = [reader for reader in _readers(name) if stage.random.random() < 0.7]
+    for reader in late:
+        reader.delay = _LATE_READER
+    await asyncio.sleep(2.0)
+    for reader in late:
+        reader.delay = 0.0
 
 
 @asynccontextmanager
@@ -151,10 +185,16 @@ async def restart(stage, role):
 
 @node_fault
 async def freeze(stage, role):
-    await stage.busy_moment(name := stage.node(role))
+    """Half of the gateways' freezes begin in a transaction, and last until the gateway is lost."""
+    aims_at_transaction = role == GATEWAY and stage.random.random() < 0.5
+    name, durations = await stage.committing_node() if aims_at_transaction else None, _UNTIL_LOST
+    if name is None:
+        name, durations = stage.node(role), _DURATIONS
+        await stage.busy_moment(name)
     async with stage.failing(role, name, "is frozen"):
         with _frozen(stage.process(name)):
-            await stage.hold(name)
+            await stage.hold(name, durations)
+        await _recover_unevenly(stage, name)
 
 
 @node_fault
@@ -248,6 +288,18 @@ async def short_retention(stage, random):
     while True:
         await asyncio.sleep(random.uniform(0.5, 3.0))
         retention.clean_up(stage.cluster.topics, age)
+
+
+@background
+async def uneven_readers(stage, random):
+    """Otherwise a node has read a record by the time that its writer has the acknowledgement, and no barrier waits."""
+    cluster = stage.cluster
+    while True:
+        for name in (*cluster.gateways, *cluster.coordinators, *cluster.edges):
+            for reader in _readers(name):
+                if reader.delay in _UNEVEN:  # or a fault has set it
+                    reader.delay = random.choice(_UNEVEN)
+        await asyncio.sleep(random.uniform(2.0, 6.0))
 
 
 @background

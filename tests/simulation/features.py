@@ -5,11 +5,13 @@ A feature publishes below `ROOT/<its name>`, so that features cannot hide each o
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import product
 
 from bench.chaos.plan import V4, V5, WILLS, ClientPlan, PresencePlan, PublisherPlan, SubscriberPlan, twins
 from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation.clients import CarelessPlan, ForgetfulPlan, RestartingPlan, SweepingPlan
+from tests.simulation.hasty_clients import HastyPublisherPlan, HastySubscriberPlan
 
 ROOT = "sim"
 APPLICATION = "app-"
@@ -91,6 +93,17 @@ def qos_0(random):
         _publisher(random, "qos0", (0, 0, 1)),
         _subscriber(random, "device-qos0", filter, random.randrange(3)),
         _subscriber(random, "clean-qos0", filter, random.randrange(3), is_persistent=False),
+    ]
+
+
+@feature
+def alternating_qos(random):
+    """QoS 1 and 2 share one order, although only QoS 2 is published in a transaction."""
+    topic = f"{ROOT}/alternating/both"
+    publisher = _publisher(random, "alternating", plan=HastyPublisherPlan)
+    return [
+        replace(publisher, topics=((topic, 2), (topic, 1), (topic, 1))),
+        _subscriber(random, "device-alternating", topic, 2),
     ]
 
 
@@ -202,6 +215,23 @@ def retained(random):
 
     readers = map(reader, random.sample(("device-", APPLICATION, "clean-"), 2))
     return [_publisher(random, "retained", retained=random.choice((0.3, 1.0))), *readers]
+
+
+@feature
+def hasty_clients(random):
+    """Each subscriber has a filter of its own, so that no other's route serves it."""
+    own, wide = f"{ROOT}/hasty/q2", f"{ROOT}/hasty/#"
+    brief = {"online": (0.3, 2.5), "offline": (0.0, 0.1)}
+    absent = {"online": (2.0, 4.0), "offline": (6.0, 10.0), "pause": 0.02}
+    device = brief | _rejoining(own, qos := random.randrange(3))
+    return [
+        _publisher(
+            random, "hasty", plan=HastyPublisherPlan, pace=1.0, retained=random.choice((0, 1)), **brief
+        ),
+        _subscriber(random, "clean-hasty", wide, 1, HastySubscriberPlan, is_persistent=False, **brief),
+        _subscriber(random, "device-hasty", own, qos, HastySubscriberPlan, **device),
+        _subscriber(random, "device-returning", f"{ROOT}/hasty/q1", 1, HastySubscriberPlan, **absent),
+    ]
 
 
 @feature

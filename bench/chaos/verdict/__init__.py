@@ -15,6 +15,7 @@ from bench.chaos.verdict.deliveries import check_acknowledgements, check_deliver
 from bench.chaos.verdict.drops import check_drops
 from bench.chaos.verdict.duplicates import check_duplicates
 from bench.chaos.verdict.excuses import Cause
+from bench.chaos.verdict.initial_messages import check_initial_messages
 from bench.chaos.verdict.losses import check_losses
 from bench.chaos.verdict.order import check_order
 from bench.chaos.verdict.presence import check_presence
@@ -32,6 +33,7 @@ _CHECKS = (
     check_losses,
     check_duplicates,
     check_order,
+    check_initial_messages,
     check_shares,
     check_retained,
     check_wills,
