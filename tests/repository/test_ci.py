@@ -33,7 +33,9 @@ REQUIRED = {
     "an outage of another Kafka": "tests/sinks/integrations/test_job.py::test_nothing_is_lost",
     "a router failover": "tests/routing/test_job.py::test_failover",
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
-    "a chaos run": "tests/bench/chaos/test_run.py",
+    "a chaos run that checks counted drops": (
+        "tests/bench/chaos/test_run.py::test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail[small]"
+    ),
     "a reconnect storm": "tests/storm/test_storm.py",
     "firmware for a fleet": "tests/sizes/test_firmware.py::test_an_image",
     "a long stop": "tests/ageing/test_holiday.py::test_nothing_is_repeated",

@@ -27,7 +27,7 @@ def chaos(tmp_path, monkeypatch, pytestconfig):
 
 @pytest.mark.parametrize(
     "limits",
-    [pytest.param("", id="defaults"), pytest.param("--small-limits", id="small", marks=pytest.mark.long)],
+    [pytest.param("--small-limits", id="small"), pytest.param("", id="defaults", marks=pytest.mark.long)],
 )
 def test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail(chaos, limits):
     report = chaos(
