@@ -28,6 +28,7 @@ def shell_lines(page):
     ]
 
 
+@pytest.mark.integration
 @each_page
 def test_settings_are_exported(page):
     """Without `export` or a command after it, an assignment never reaches the broker."""
@@ -37,6 +38,7 @@ def test_settings_are_exported(page):
     ] == []
 
 
+@pytest.mark.integration
 @each_page
 def test_identity_commands_have_a_database(page):
     for line in shell_lines(page):

@@ -120,6 +120,7 @@ async def test_each_client_is_accepted_by_its_provider(chain: Chain, fleet: Issu
         assert await who(chain, attempt) == "nobody", attempt
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("method", SCRAM_MECHANISMS)
 async def test_scram_over_the_database(chain: Chain, stored: StoredCredentials, method: str) -> None:
     end = await scram(chain, "bob", "bob's", method)
@@ -144,6 +145,7 @@ async def test_known_and_unknown_users_have_challenges_of_the_same_form(chain: C
     assert (salt_length, iterations) == (2 + 44, f"i={SCRAM_ITERATIONS}")
 
 
+@pytest.mark.integration
 async def test_changes_apply_from_the_next_connect(
     chain: Chain, stored: StoredCredentials, fleet: Issued
 ) -> None:

@@ -18,6 +18,7 @@ def saved(database):
     return json.loads(json.dumps(list(dump_rows(database))))
 
 
+@pytest.mark.integration
 def test_a_copy_is_whole_and_can_be_added_to(database, both):
     Users(database).add("änn", PASSWORD)
     token = Logins(database).open("änn", 3_600, "ci")

@@ -200,6 +200,7 @@ class TestUsers:
         for password in ("", "admin", "sysadmin", "public"):
             assert users.authenticate("admin", password) is None
 
+    @pytest.mark.integration
     def test_lifecycle(self, both: Database, clock: Clock) -> None:
         users = Users(both)
         revision = both.revisions()[Group.USERS]

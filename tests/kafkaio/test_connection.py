@@ -94,6 +94,7 @@ def test_store_formats_agree(load, tmp_path):
     assert load("\n".join(["security.protocol=SSL", *lines])).tls == pem
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("text", "message"),
     [

@@ -13,6 +13,7 @@ from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio.recipient_lists import NO_LISTS, Acknowledgement, RecipientLists
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("count", "length", "partitions"), [(5_000, 5, 3), (200, 900, 1), (32, 20_000, 2)])
 def test_each_client_is_in_one_bounded_list_of_its_partition(count, length, partitions):
     clients = [f"é{number}".ljust(length) for number in range(count)]

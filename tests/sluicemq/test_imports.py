@@ -22,6 +22,7 @@ def test_the_package_needs_no_pyspark(tmp_path):
     assert "needs PySpark: pip install 'sluicemq[spark]'" in done.stderr
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("file", "arguments"),
     [
@@ -39,6 +40,7 @@ def test_a_shadowing_module_is_named_and_not_run(tmp_path, file, arguments):
     assert f"{own} shadows SluiceMQ's package" in done.stderr
 
 
+@pytest.mark.integration
 def test_reading_and_writing_need_no_package_that_a_user_may_shadow(tmp_path):
     (tmp_path / "contracts.py").write_text("OWN = 'own'")
     done = python(
@@ -47,6 +49,7 @@ def test_reading_and_writing_need_no_package_that_a_user_may_shadow(tmp_path):
     assert done.stdout == "own\n", done.stderr
 
 
+@pytest.mark.integration
 def test_the_command_runs_as_a_module(tmp_path):
     assert python(tmp_path, "-m", "sluicemq", "--version").stdout.startswith("SluiceMQ ")
 

@@ -81,6 +81,7 @@ def test_a_store_with_bodies_equals_one_without(reopen, clock, tmp_path, request
     assert bodies(store) == 0
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("end", ["acknowledged", "released", "too old"])
 def test_a_body_lasts_as_long_as_its_last_message(store, clock, monkeypatch, end):
     monkeypatch.setattr("stores.redis_sweep._BODIES", 3)

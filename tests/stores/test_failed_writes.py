@@ -23,6 +23,7 @@ FAILING = [
 LATER = [acked(9, 0), acked(10, 3, client_id="b"), received(11, 8, client_id="c")]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["redis", REDIS_CLUSTER])
 def test_the_retry_ends_as_if_nothing_had_failed(kind):
     with running(kind) as server, closing(open_store(**server.fresh())) as store:

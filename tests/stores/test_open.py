@@ -43,6 +43,7 @@ def test_no_password_is_shown(url: str, without: str) -> None:
     assert shown(url) == without
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("url", "said"),
     [

@@ -200,6 +200,7 @@ class TestStore:
             store.write(1, ahead.batch())
         assert (offsets(store), store.partition_position(1)) == ([0, 1], None)
 
+    @pytest.mark.integration
     def test_of_two_writers_one_is_rejected(self, store: Store, reopen: Callable[..., Store]) -> None:
         stores = [store, reopen()]
         refused: list[int] = []
@@ -284,6 +285,7 @@ class TestStore:
         write(store, *healthy)
         assert store.operations - before <= 10
 
+    @pytest.mark.integration
     def test_data_survives_a_server_restart(self, server: StoreServer, store: Store) -> None:
         write(store, message(0), message(1))
         write(store, received(2, 0))

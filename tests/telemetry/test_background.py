@@ -75,6 +75,7 @@ def unwatched(node):
     return sum(map(unwatched, ast.iter_child_nodes(node)))
 
 
+@pytest.mark.integration
 def test_every_task_and_future_is_watched_or_handled():
     found = Counter({name: unwatched(ast.parse(text)) for name, text in sources() if STARTS.search(text)})
     assert dict(+found) == HANDLED
@@ -88,6 +89,7 @@ def test_every_process_exits_on_a_failure():
     assert [name for name in mains if "@exiting_on_failure(" not in texts[name]] == []
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "work",
     [

@@ -26,6 +26,7 @@ def trail(admin, **query):
     return answer.json()
 
 
+@pytest.mark.integration
 def test_logins_and_changes_are_listed_without_secrets(admin, nobody):
     name = "<b>ann</b>"
     assert admin.post("/users", json={"name": "ann", "password": SECRET, "role": "viewer"}).is_success
@@ -97,6 +98,7 @@ def test_a_failed_request_is_recorded_only_if_it_may_take_effect(admin, cluster)
     ]
 
 
+@pytest.mark.integration
 def test_concurrent_changes_keep_their_users(log_in, services):
     clients = {role: log_in(role) for role in UserRole}
     with ThreadPoolExecutor(6) as pool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.services import Services
@@ -13,6 +14,7 @@ from tests.admin.cluster.fakes import GATEWAY, FakeParts
 SECRET = "s" * 40
 
 
+@pytest.mark.integration
 def test_provider_lifecycle(admin: TestClient, services: Services) -> None:
     shown = admin.get("/authentication").json()
     assert (shown["providers"], shown["nodes"]) == (None, [])

@@ -128,6 +128,7 @@ def test_clear(admin: TestClient) -> None:
         assert admin.delete("/client", params={"client_id": client_id}).status_code == 404
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("some")
 def test_add_change_and_remove_a_subscription(admin: TestClient) -> None:
     for client_id in ("dev-1", "dev-3", "Dev-2"):

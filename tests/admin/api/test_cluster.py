@@ -28,6 +28,7 @@ ROUTES = [
 ]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("route", [*ROUTES, "/statistics?counter=publishes", "/statistics/counters"])
 def test_without_kafka_the_error_names_the_setting(admin: TestClient, route: str) -> None:
     answer = admin.get(route)
@@ -36,6 +37,7 @@ def test_without_kafka_the_error_names_the_setting(admin: TestClient, route: str
     assert "TB_KAFKA_SERVERS" in answer.json()["detail"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("route", ROUTES)
 def test_unreachable_kafka_returns_503(admin: TestClient, fakes: FakeParts, route: str) -> None:
     fakes.states.is_read, fakes.states.trouble, fakes.kafka.is_gone = False, GONE, True
@@ -234,6 +236,7 @@ def test_statistics(admin: TestClient, fakes: FakeParts) -> None:
     assert len(both["series"]) == 4
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("query", "says"),
     [

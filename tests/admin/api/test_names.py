@@ -51,6 +51,7 @@ def test_users_and_tokens(admin, services):
     assert services.users.count() == 2
 
 
+@pytest.mark.integration
 def test_clients_and_blocks(admin, cluster):
     for name in [*NAMES, WILDCARDS]:
         cluster.connect(name)
@@ -61,6 +62,7 @@ def test_clients_and_blocks(admin, cluster):
         assert admin.delete("/blocked", params=block).status_code == 204
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("fakes")
 def test_retained_topics_and_shares(admin, cluster):
     for name in NAMES:

@@ -48,6 +48,7 @@ def test_receivers_groups_and_exclusions_are_listed(
     assert [(one["version"], one["end"]) for one in shown["table"]] == [(7, 9), (9, 9)]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("given", "says"),
     [

@@ -14,6 +14,7 @@ from identity.roles import UserRole
 from tests.admin.api.conftest import PASSWORD, LogIn
 
 
+@pytest.mark.integration
 def test_a_fresh_install_rejects_logins_and_explains_setup(nobody: TestClient) -> None:
     for password in ("", "admin", "sysadmin", "public"):
         answer = nobody.post("/session", json={"name": "admin", "password": password})

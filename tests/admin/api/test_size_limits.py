@@ -50,6 +50,7 @@ def post(address, body, headers, path=f"{PREFIX}/session"):
             return response.status, json.load(response)["detail"]
 
 
+@pytest.mark.integration
 def test_the_body_limit_depends_on_the_role(address, services):
     for headers, limit, stated in (
         ({}, MAX_ANONYMOUS_BYTES, "64 KiB"),
@@ -71,6 +72,7 @@ def test_any_path_answers_before_the_body_ends(address):
         assert post(address, unfinished, {"Transfer-Encoding": "chunked"}, path)[0] == 413
 
 
+@pytest.mark.integration
 def test_the_head_is_limited_but_fits_the_longest_names(address):
     name = "%2F" * 65_535
     assert post(address, b"", {}, f"{PREFIX}/client/disconnect?client_id={name}&filter={name}")[0] == 401
@@ -79,6 +81,7 @@ def test_the_head_is_limited_but_fits_the_longest_names(address):
         assert connection.sock.recv(12) == b"HTTP/1.1 400"
 
 
+@pytest.mark.integration
 def test_websocket_messages_are_limited(address, services):
     for headers, limit in (
         ({}, MAX_ANONYMOUS_BYTES),

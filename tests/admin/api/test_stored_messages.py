@@ -32,6 +32,7 @@ def write(services, tmp_path):
         yield write
 
 
+@pytest.mark.integration
 def test_a_viewer_reads_every_message_once(log_in, write, monkeypatch):
     monkeypatch.setattr(stored_messages, "PAGE_BYTES", 200_000)
     payloads = [b"n%d" % number for number in range(1_100)] + [b"x" * 300_000, b"last"]

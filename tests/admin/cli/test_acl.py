@@ -63,6 +63,7 @@ def test_an_unverified_user_name_grants_nothing(acl: Command) -> None:
     acl.works("acl check b publish of/u")
 
 
+@pytest.mark.integration
 def test_add_and_remove(acl: Command) -> None:
     assert acl.works("acl add a publish more/.*").err == "a may publish to more/.*\n"
     acl.works("acl add a publish more/.*")

@@ -31,6 +31,7 @@ def test_help(sluicemq: Command, words: str) -> None:
     assert "Usage: " in sluicemq.works(*words.split(), "--help").out
 
 
+@pytest.mark.integration
 def test_add_list_remove(sluicemq: Command) -> None:
     sluicemq.works("blocked", "add", "bad", "--reason", "makes noise")
     sluicemq.works(r"blocked add 10\..* --by address --pattern --until 2030-12-31T18:00:00+01:00")
@@ -44,6 +45,7 @@ def test_add_list_remove(sluicemq: Command) -> None:
     assert blocks(sluicemq) == []
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("duration", "seconds"), [("90s", 90), ("30m", 1800), ("12h", 43_200), ("7d", 604_800)]
 )
@@ -56,6 +58,7 @@ def test_a_duration_sets_the_expiry(sluicemq: Command, duration: str, seconds: i
     assert before <= block.expires_at_ms - seconds * 1000 <= after
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
@@ -86,6 +89,7 @@ def test_import(sluicemq: Command) -> None:
     ]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("row", "said"),
     [

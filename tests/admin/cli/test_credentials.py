@@ -82,6 +82,7 @@ def test_x509_and_scram(sluicemq: Command) -> None:
         assert verifier.stored_key.hex() not in listed
 
 
+@pytest.mark.integration
 def test_change_password(sluicemq: Command) -> None:
     sluicemq.works("credentials add a --client-id c --publish x --password-stdin", stdin="first\n")
     sluicemq.works("credentials password a --password-stdin", stdin=f"{SECRET}\r\n")
@@ -185,6 +186,7 @@ def test_stdin_without_password(sluicemq: Command, stdin: bytes, said: str) -> N
     assert said in error
 
 
+@pytest.mark.integration
 def test_import(with_one: Command) -> None:
     path = with_one.file(
         "c.csv",
@@ -200,6 +202,7 @@ def test_import(with_one: Command) -> None:
     assert new.rules == Rules(("b", "c"), ())
 
 
+@pytest.mark.integration
 def test_an_invalid_import_is_rejected(with_one: Command) -> None:
     none = with_one.file("none.csv", "name,client_id,password", f"new,d,{SECRET}", "open,e,")
     error = with_one.fails("credentials", "import", none, status=2)
@@ -248,6 +251,7 @@ def test_the_database_is_private_and_errors_hide_its_password(sluicemq: Command,
         assert SECRET not in error
 
 
+@pytest.mark.integration
 def test_disabling_and_limits(sluicemq):
     sluicemq.works("credentials add pump --username pump --no-password")
     sluicemq.works("credentials disable pump")

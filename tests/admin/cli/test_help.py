@@ -45,6 +45,7 @@ def test_entries_are_grouped_by_task(words, heading, entry):
     assert f"\n  {entry} " in shown(*words).partition(f"\n{heading}:")[2].partition("\n\n")[0]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("flag", ["--port", "--ws-port", "--kafka-port", "--admin-port"])
 def test_a_port_in_use_names_its_flag(flag, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr("signal.signal", lambda *_: None)

@@ -50,6 +50,7 @@ def test_saved_forms_read_like_a_clean_file(sluicemq, tmp_path, content):
     assert is_password(b"one", one.password_hash)
 
 
+@pytest.mark.integration
 def test_spaces_around_passwords_are_reported(sluicemq):
     file = sluicemq.file("f", "name,username,password", 'a,a," one"', "b,b, two")
     report = sluicemq.works("credentials import", file).out

@@ -23,6 +23,7 @@ def objects(result):
     return [json.loads(line) for line in result.out.splitlines()]
 
 
+@pytest.mark.integration
 def test_a_long_list_has_one_escaped_line_per_entry(many):
     header, *lines = many.works("credentials list").out.splitlines()
     assert [line.split()[0] for line in lines] == NAMES
@@ -30,6 +31,7 @@ def test_a_long_list_has_one_escaped_line_per_entry(many):
     assert lines[-1].index("(everything)") == header.index("subscribe")
 
 
+@pytest.mark.integration
 def test_the_search_comes_before_the_limit(many):
     cut = many.works("credentials list --json --search PUMP09 --limit 3")
     assert [one["name"] for one in objects(cut)] == NAMES[900:903]
@@ -62,6 +64,7 @@ def test_json_is_exact_and_has_no_secret(sluicemq):
     ]
 
 
+@pytest.mark.integration
 def test_users(sluicemq):
     for name in ("anna", "bert", "berta"):
         sluicemq.works("users add --password-stdin", name, stdin="a long enough password")
@@ -90,6 +93,7 @@ def test_rules(many):
     assert objects(many.works("acl list --json --search LAST --limit 1")) == listed[:1]
 
 
+@pytest.mark.integration
 def test_blocks(sluicemq):
     lines = ["value,notes", *(f"{name},note" for name in NAMES)]
     command = "blocked import --ignore-column notes"

@@ -165,6 +165,7 @@ def test_a_value_for_spark_is_no_short_flag(sluicemq):
     assert "-Dhadoop.x=1" in sluicemq.works("submit router --print --driver-java-options -Dhadoop.x=1").out
 
 
+@pytest.mark.integration
 def test_spark_submit_replaces_the_process(tmp_path):
     for name in (f"jars/spark-core_2.13-{version('pyspark')}.jar", "bin/spark-submit"):
         (tmp_path / name).parent.mkdir()

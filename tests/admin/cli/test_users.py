@@ -70,6 +70,7 @@ def test_invalid_arguments_are_rejected(
     assert "s3c" not in error
 
 
+@pytest.mark.integration
 def test_roles(sluicemq: Command) -> None:
     refused = sluicemq("users add ann --role viewer --password-stdin", stdin=SECRET)
     assert refused.status == 1

@@ -193,6 +193,7 @@ def test_expiry() -> None:
     assert (view.get("t"), len(view)) == (None, 0)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(5))
 def test_subscriptions_are_found_as_a_plain_list_would_find_them(seed):
     chance, view, held = random.Random(seed), SubscriptionsView(), {}

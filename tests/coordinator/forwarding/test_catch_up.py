@@ -15,6 +15,7 @@ from stores.port import Limits
 from tests.coordinator.forwarding.harness import TOPICS, Edge
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("cause", ["move", "stall"])
 async def test_the_stores_limit_does_not_apply(world, tmp_path, cause):
     world.store.close()
@@ -57,6 +58,7 @@ async def test_a_takeover_without_the_store_starts_at_the_end(monkeypatch, is_si
     assert tenure.start.next_offset == 7
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("sunk", [0, 1_000])
 @pytest.mark.parametrize("reconnects", [True, False])
 async def test_late_duplicates_are_dropped_without_the_stores_state(world, edge, sunk, reconnects):

@@ -29,6 +29,7 @@ def sent_to(edge):
     return [record for record in edge.world.written if record.topic == edge.downlink]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("is_local", [True, False])
 @pytest.mark.parametrize("sunk", [0, 40])
 async def test_store_then_log_then_live(world, is_local, sunk):
@@ -61,6 +62,7 @@ async def test_another_node_continues_qos_2(world, edge, sunk):
     ]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("sunk", [0, 5, 8, 12, 1_000])
 async def test_the_routers_duplicates_are_dropped(world, edge, sunk):
     expected = world.route(8)
@@ -108,6 +110,7 @@ async def test_an_acknowledged_message_is_never_sent_again(world, edge):
     assert received == expected
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "limit", [{"max_queued": 20}, {"max_bytes": 20_000}, {"max_queued": 0, "max_bytes": 0}]
 )

@@ -114,6 +114,7 @@ class Client:
         return self.world.store.counts().dropped
 
 
+@pytest.mark.integration
 async def test_what_a_connected_client_still_gets_is_not_counted(client):
     await client.connect()
     client.publish(30)
@@ -124,6 +125,7 @@ async def test_what_a_connected_client_still_gets_is_not_counted(client):
     assert (await client.dropped(), client.world.store.overflows(0)) == (0, {})
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("returns", [False, True])
 async def test_an_offline_clients_loss_is_counted_whether_or_not_it_returns(client, returns):
     client.publish(30)
@@ -133,6 +135,7 @@ async def test_an_offline_clients_loss_is_counted_whether_or_not_it_returns(clie
     assert (await client.dropped(), client.world.store.overflows(0)) == (30 - LIMIT, {})
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("qos", [1, 2])
 async def test_a_member_that_returns_gets_all_shared_messages_in_order(client, qos):
     await client.connect()
@@ -209,6 +212,7 @@ async def test_a_new_session_gets_nothing_of_the_previous_ones_overflow(client):
     assert list(client.acknowledged) == client.shared[-1:]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("cause", ["no forwarder", "a slow load", "a late request"])
 async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause, monkeypatch):
     world = client.world
@@ -233,6 +237,7 @@ async def test_what_is_trimmed_between_connack_and_load_arrives(client, cause, m
     assert (list(client.acknowledged), await client.dropped()) == (client.plain[LIMIT:], LIMIT)
 
 
+@pytest.mark.integration
 async def test_drops_count_at_once_although_the_sink_trims_more_just_after_the_load(client, monkeypatch):
     monkeypatch.setattr("edge.gateway.delivery.devices.acknowledgements.UNHURRIED", 0)
     world = client.world
@@ -248,6 +253,7 @@ async def test_drops_count_at_once_although_the_sink_trims_more_just_after_the_l
     assert (list(client.acknowledged), await client.dropped()) == (client.plain[10:], 10)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("replay_lag", [0, 3, 20])
 async def test_a_search_of_the_log_skips_duplicates_of_earlier_messages(client, replay_lag):
     world, client.replay_lag = client.world, replay_lag

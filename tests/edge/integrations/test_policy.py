@@ -204,6 +204,7 @@ def test_a_long_outage_diverts_nothing_and_is_retried_gently(monkeypatch, kind, 
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("kind", "answer"), CASES)
 def test_the_backlog_of_a_refused_topic_is_diverted_once_others_have_passed(monkeypatch, kind, answer):
     async def scenario(world):
@@ -217,6 +218,7 @@ def test_the_backlog_of_a_refused_topic_is_diverted_once_others_have_passed(monk
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.integration
 def test_a_success_proves_nothing_about_a_message_that_first_fails_later(monkeypatch):
     """One bad message and then an outage would look the same, so the backlog waits for further successes."""
 
@@ -267,6 +269,7 @@ def test_many_refusals_without_a_success_are_an_outage(monkeypatch, kind, answer
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("count", "seconds"), [(WINDOW - 1, 120), (WINDOW + 10, 600)])
 @pytest.mark.parametrize(("kind", "answer"), OF_CONTENT[:2])
 def test_a_run_of_invalid_messages_does_not_block_the_only_topic(monkeypatch, kind, answer, count, seconds):
@@ -283,6 +286,7 @@ def test_a_run_of_invalid_messages_does_not_block_the_only_topic(monkeypatch, ki
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("share", [0.1, 0.5, 0.9])
 @pytest.mark.parametrize(("kind", "answer"), [("webhook", 500), ("5", Answer(PUBACK, 0x97))])
 def test_random_failures_divert_nothing(monkeypatch, kind, answer, share):
@@ -317,6 +321,7 @@ def test_a_message_is_not_blamed_for_one_at_qos_0_or_for_a_filter(monkeypatch, s
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("answer", FILTER_REFUSALS, ids=str)
 def test_a_refused_filter_is_named_and_tried_again(monkeypatch, answer):
     async def scenario(world):
@@ -360,6 +365,7 @@ def test_a_local_refusal_keeps_both_connections(monkeypatch):
     simulate(monkeypatch, 0, scenario)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("kind", "settings"), [("5", {}), ("webhook", {}), ("webhook", {"batch_size": 5})])
 def test_a_backlog_leaves_at_the_highest_rate(monkeypatch, kind, settings):
     async def scenario(world):

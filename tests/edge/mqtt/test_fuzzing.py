@@ -249,6 +249,7 @@ def test_readers_survive_random_bodies(kind: int, version: ProtocolVersion) -> N
             read_packet(kind << 4 | noise.randrange(16), body, version)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("version", ProtocolVersion)
 def test_the_framer_stays_bounded_on_arbitrary_bytes(version: ProtocolVersion) -> None:
     noise = random.Random(version)

@@ -79,6 +79,7 @@ class TestPacketTable:
             with suppress(RemoteProtocolError):
                 read_packet(case.data[0], body[:end], version)
 
+    @pytest.mark.integration
     def test_malformed_packets_raise_with_their_reason_code(
         self, malformed: tuple[MalformedCase, ProtocolVersion]
     ) -> None:
@@ -88,6 +89,7 @@ class TestPacketTable:
         assert caught.value.reason_code == case.reason
         assert caught.value.message
 
+    @pytest.mark.integration
     def test_malformed_byte_by_byte(self, malformed: tuple[MalformedCase, ProtocolVersion]) -> None:
         case, version = malformed
         with pytest.raises(RemoteProtocolError) as caught:

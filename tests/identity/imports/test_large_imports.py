@@ -21,6 +21,7 @@ NAMES = [f"{'aBé'[number % 3]}-{number}" for number in range(2 * BATCH_ROWS + 1
 LINES = ["name,kind,common name\n", *(f"{name},x509,{name}\n" for name in NAMES)]
 
 
+@pytest.mark.integration
 def test_every_row_is_stored_and_read_once(both):
     repository = StoredCredentials(both)
     import_credentials(repository, iter(LINES[::2]))
@@ -36,6 +37,7 @@ def test_every_block_is_stored_and_read_once(both):
     assert sorted(block.value for block in repository.scan()) == sorted(NAMES)
 
 
+@pytest.mark.integration
 def test_a_scan_reads_one_snapshot(both):
     repository = StoredCredentials(both)
     import_credentials(repository, LINES)

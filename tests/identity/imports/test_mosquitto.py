@@ -92,6 +92,7 @@ def test_devices_keep_their_passwords(repository, tmp_path, algorithm, prefix):
     assert_password_is_kept(repository, passwords)
 
 
+@pytest.mark.integration
 def test_argon2id_with_the_parameters_of_mosquitto(repository):
     hasher = PasswordHasher(time_cost=1, memory_cost=47_104, parallelism=1, hash_len=64, salt_len=64)
     assert_password_is_kept(repository, f"anna:{hasher.hash(PASSWORD)}")

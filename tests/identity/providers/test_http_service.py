@@ -144,6 +144,7 @@ NONSENSE = [
 ]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("reply", NONSENSE, ids=lambda reply: f"{reply.status} {reply.body[:50]!r}")
 async def test_a_malformed_response_fails_or_is_skipped_as_configured(
     service: Loopback, reply: Reply

@@ -150,6 +150,7 @@ def test_large_messages_go_in_several_transactions(
     assert held(store) == list(range(10))
 
 
+@pytest.mark.integration
 def test_a_broadcast_is_stored_only_for_those_who_do_not_acknowledge_it(settings, store):
     lists = [[f"d{part}-{number}" for number in range(1_000)] for part in range(12)]
     image = message(0, value=bytes(100_000))

@@ -49,6 +49,7 @@ async def look(harness: Guarded) -> None:
     await harness.access._watching.look()
 
 
+@pytest.mark.integration
 async def test_a_provider_is_switched_on_and_off(url: str) -> None:
     harness, database = await opened(url)
     stored = StoredProviders(database)

@@ -56,6 +56,7 @@ async def test_disabling_ends_connections_until_enabled(gateway):
     assert gateway.clients._counters.protocol_errors == 1
 
 
+@pytest.mark.integration
 async def test_the_oldest_client_ids_keep_their_connections(gateway):
     choose = random.Random(1).choice
     bob = await gateway.accept("bob", user_name="bob")

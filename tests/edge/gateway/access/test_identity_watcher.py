@@ -98,6 +98,7 @@ async def test_removing_credentials_disconnects_their_client(database: Database)
     await harness.access.close()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("version", "code"), [(V5, 0x8A), (V3_1_1, 5)])
 @pytest.mark.parametrize(
     "block",

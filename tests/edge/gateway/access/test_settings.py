@@ -36,6 +36,7 @@ def test_the_database_password_is_hidden() -> None:
     assert config.database.get_secret_value() == "postgresql://u:secret@h/d"
 
 
+@pytest.mark.integration
 def test_identity_code_is_not_loaded_without_access_control() -> None:
     code = (
         "import sys, edge.gateway.gateway; "

@@ -35,6 +35,7 @@ def storm(limits, *, delay, per_second, seconds, began_at=100.0, patience=float(
     return len(durations) / (seconds / 3), median(durations or [0])
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("delay", "per_second", "seconds"),
     [
@@ -52,6 +53,7 @@ def test_it_reaches_the_best_rate_without_a_long_queue(delay, per_second, second
     assert duration < 2 * delay + 1
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("delay", "per_second", "patience"), [(0.1, 40, 0.8), (0.3, 20, 1.0), (0.02, 1_000, 0.3)]
 )

@@ -112,6 +112,7 @@ async def test_a_ping_after_the_suback_is_answered_after_the_last_copy():
     assert (await gateway.receive(COUNT + 2))[-1] == PingResp()
 
 
+@pytest.mark.integration
 async def test_a_client_may_answer_each_copy_with_more_than_the_usual_backlog():
     def delete(message):
         assert not gateway.published or len(seen) >= COUNT - 100
@@ -137,6 +138,7 @@ async def test_a_client_that_does_not_acknowledge_is_answered_and_then_gets_the_
     assert len(await gateway.receive(46, acknowledge)) == 46
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("impatient")
 @pytest.mark.parametrize("size", [1, 500_000])
 async def test_the_publishes_of_a_client_that_never_reads_take_effect(size):

@@ -43,6 +43,7 @@ async def member(world):  # noqa: F811
     return Member(Edge(world))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("qos", [1, 2])
 async def test_unsubscribing_declines_all_but_what_was_sent(member, qos):
     await member.connect(GROUP, "$share/other/a")

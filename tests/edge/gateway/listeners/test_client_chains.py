@@ -78,6 +78,7 @@ def advance(monkeypatch):
     return lambda days: monkeypatch.setattr(time, "time", lambda: real() + days * DAY)
 
 
+@pytest.mark.integration
 def test_no_second_list_undoes_a_revocation(site):
     root = site.root
     good, stolen = root.issue("good"), root.issue("stolen")

@@ -62,6 +62,7 @@ WELL_FORMED = [
 ]  # fmt: skip
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("header", "origin"), WELL_FORMED)
 @pytest.mark.parametrize("size", [None, 1, 3])
 def test_headers_are_parsed_without_reading_past_their_end(

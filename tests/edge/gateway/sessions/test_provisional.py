@@ -160,6 +160,7 @@ async def test_a_full_spool_does_not_hold_up_the_connack_of_a_clean_session(site
     assert not (await site.accept()).handle.session_present
 
 
+@pytest.mark.integration
 async def test_connects_do_not_accumulate_behind_a_full_spool(site, monkeypatch):
     monkeypatch.setattr("edge.gateway.sessions.provisional.clients._MAX_UNWRITTEN", 3)
     await fill(site.spool)

@@ -129,6 +129,7 @@ async def gateway(request):
     return FakeGateway(getattr(request, "param", "DEVICE"))
 
 
+@pytest.mark.integration
 @every_kind
 async def test_large_packets_get_one_acknowledgement_each(gateway):
     gateway.subscribe(FILTERS)
@@ -171,6 +172,7 @@ async def test_later_packets_wait_for_a_share_lookup(gateway):
     assert gateway.acks == [(1, [0x83, 1]), (2, [0])]
 
 
+@pytest.mark.integration
 @every_kind
 async def test_a_close_follows_queued_changes_without_waiting_for_retained_messages(gateway):
     gateway.subscribe(FILTERS)
@@ -198,6 +200,7 @@ async def test_a_session_that_may_have_moved_gets_no_queued_subscriptions(gatewa
     assert gateway.ended == [BATCH]
 
 
+@pytest.mark.integration
 @every_kind
 async def test_a_resume_finishes_when_all_is_rerouted_or_revoked(gateway):
     gateway.client.allow("f/.")
@@ -209,6 +212,7 @@ async def test_a_resume_finishes_when_all_is_rerouted_or_revoked(gateway):
     assert gateway.acks == [FILTERS[:10]]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("filters", "partitions"),
     [([filter + "\x01" * 60_000 for filter in FILTERS[:17]], 1), (FILTERS, 128)],

@@ -360,6 +360,7 @@ async def test_the_backlog_counts_as_sent_once_the_markers_at_its_end_are_read()
     assert (here.feed.progress(), here.feed.progress(5)) == (None, 4)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(4))
 async def test_slow_applications_share_a_budget_and_get_everything_once_in_order(seed):
     chance, memory = random.Random(seed), DeliveryMemory(400_000, Counters())

@@ -110,6 +110,7 @@ async def until_overdue(node):
     )
 
 
+@pytest.mark.integration
 async def test_only_so_many_connects_are_in_progress_and_all_get_in():
     async with open_node() as node:
         readers = [(await node.send(hello(f"c{number}")))[0] for number in range(200)]

@@ -20,6 +20,7 @@ def revoking(settings, authority, crl):
     return settings | asking | {"client_revocations": crl}
 
 
+@pytest.mark.integration
 async def test_a_client_needs_a_current_list_that_does_not_name_it(authority, revoking, crl, tmp_path):
     factory = Authority(tmp_path / "factory", "factory", above=authority)
     good, stolen, other = authority.issue("good"), authority.issue("stolen"), factory.issue("other")
