@@ -287,7 +287,7 @@ async def short_retention(stage, random):
     age = random.choice((2.0, 10.0))
     while True:
         await asyncio.sleep(random.uniform(0.5, 3.0))
-        retention.clean_up(stage.cluster.topics, age)
+        retention.clean_up(stage.cluster.topics, stage.context, age)
 
 
 @background

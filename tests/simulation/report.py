@@ -27,9 +27,16 @@ def explain(run, violation):
         (
             f"VIOLATED: {violation.guarantee}: {violation.text}",
             *(_line(at, text)[:_LINE] for at, text in _timeline(run, violation.text)),
+            *(f"Also: {other.guarantee}: {other.text}" for other in _first_of_other_kinds(run, violation)),
             f"All violations: {', '.join(f'{count} of {name}' for name, count in counts.items())}",
         )
     )
+
+
+def _first_of_other_kinds(run, violation):
+    firsts = {(other.guarantee, other.kind): other for other in reversed(run.violations)}
+    del firsts[violation.guarantee, violation.kind]
+    return reversed(firsts.values())
 
 
 def everything(run):

@@ -86,7 +86,10 @@ def _check_permitted(reception: Reception, case: Case) -> Iterator[Case]:
 
 
 def _had_expired(message: Message, session: Session, arrival: Arrival) -> bool:
-    """Only a delivery that has begun may be completed later [MQTT-3.3.2-5]."""
+    """Only a delivery that has begun may be completed later [MQTT-3.3.2-5].
+
+    Each copy of a resent message has its own life, which begins when its node reads it.
+    """
     expired_at = message.acknowledged_at + message.expiry + CLOCK_ERROR
-    is_first_attempt = message.expiry > 0 and not arrival.dup
+    is_first_attempt = message.expiry > 0 and message.max_copies == 1 and not arrival.dup
     return is_first_attempt and expired_at < session.connections[arrival.connection].opened_at

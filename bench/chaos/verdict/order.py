@@ -54,7 +54,8 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
 def _was_assured(subscriber: Subscriber, reception: Reception, message: Message, arrival: Arrival) -> bool:
     """Whether the message's first copy had to arrive, so that this arrival is no later one."""
     return (
-        min(reception.levels(message.sent_at, arrival.at)) > 0
+        not message.expiry
+        and min(reception.levels(message.sent_at, arrival.at)) > 0
         and any(start < message.sent_at and arrival.at <= end for start, end in reception.held())
         and not subscriber.queue.dropping(appended_from(message), message.routed_at, arrival.at)
     )
