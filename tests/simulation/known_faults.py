@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bench.chaos.history import CONNACK, SHARED, STORE
+from bench.chaos.history import CONNACK, EDGE, GATEWAY, SHARED, STORE
 from bench.chaos.verdict import Guarantee
 from bench.chaos.verdict.bystanders import BOUND
 from contracts.kafka_topics import KafkaTopics
@@ -73,6 +73,14 @@ def _has_a_raised_qos(_scenario, run, violation):
     return is_too_high and any(f" reached {member}@" in violation.text for member in members)
 
 
+def _is_resent_although_expired(_scenario, run, violation):
+    is_misplaced = violation.guarantee == Guarantee.ORDER or violation.text.endswith("out of order")
+    if not is_misplaced or (name := message_in(violation.text)) is None:
+        return False
+    has_lost_a_node = any(failure.role in (EDGE, GATEWAY) for failure in run.history.failures)
+    return has_lost_a_node and run.history.published[name.partition("#")[0]][0].expiry > 0
+
+
 def _wait_in(run, violation):
     """A visit's answers come one after the other, and the violation names the visit and the answer."""
     waits = run.history.waits if violation.guarantee == Guarantee.BYSTANDERS else ()
@@ -100,6 +108,11 @@ KNOWN_FAULTS = {
         "A member that has left its share group gets a remaining message at QoS 2, although it had asked for QoS 1.",
         (91,),
         _has_a_raised_qos,
+    ),
+    "expired-resent": KnownFault(
+        "After a node's loss, messages that it had dropped as expired are sent with DUP, behind newer ones.",
+        (157,),
+        _is_resent_although_expired,
     ),
     "unanswered-publish": KnownFault(
         "A connection is closed for a bad packet before its earlier publishes are answered, so they are repeated.",
