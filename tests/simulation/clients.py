@@ -17,12 +17,8 @@ from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.writing import write_packet
-from tests.simulation.hasty_clients import (
-    HastyPublisher,
-    HastyPublisherPlan,
-    HastySubscriber,
-    HastySubscriberPlan,
-)
+from tests.simulation.hasty_clients import HASTY_CLIENTS
+from tests.simulation.omissions import omit_packets
 
 _FORGETTING = 0.05
 _MOST_FORGOTTEN = 2
@@ -39,13 +35,8 @@ class ForgetfulPlan(SubscriberPlan):
 class Forgetful(Subscriber):
     def _new_client(self, packet, flows):
         client, self._forgotten = super()._new_client(packet, flows), []
-        data_to_send = client.core.data_to_send
         forgotten = self._forgotten
-
-        def without_forgotten():
-            return [frame for frame in data_to_send() if _acknowledged_by(frame) not in forgotten]
-
-        client.core = _Filtered(client.core, without_forgotten)
+        omit_packets(client, lambda frame: _acknowledged_by(frame) in forgotten)
         return client
 
     def _receive(self, packet):
@@ -55,16 +46,6 @@ class Forgetful(Subscriber):
             self._forgotten.append(packet.packet_id)
             self._session.arrivals[-1] = replace(self._session.arrivals[-1], is_forgotten=True)
             self._record(f"forgets the PUBACK id={packet.packet_id}")
-
-
-class _Filtered:
-    """A client's core with another `data_to_send`."""
-
-    def __init__(self, core, data_to_send):
-        self._core, self.data_to_send = core, data_to_send
-
-    def __getattr__(self, name):
-        return getattr(self._core, name)
 
 
 def _acknowledged_by(frame):
@@ -176,8 +157,7 @@ _CLIENTS = {
     CarelessPlan: Careless,
     RestartingPlan: Restarting,
     SweepingPlan: Sweeping,
-    HastyPublisherPlan: HastyPublisher,
-    HastySubscriberPlan: HastySubscriber,
+    **HASTY_CLIENTS,
 }
 
 

@@ -109,6 +109,18 @@ class Stage:
             if any(client.used_at > since and hasattr(client, "produce") for client in clients):
                 return
 
+    async def publishing_node(self, role):
+        """The next node to which a client sends a publish. None if none with that role gets any."""
+        topics, since = self.context.history.published.values(), self.context.timeline.now()
+        nodes = self.cluster.edges if role == EDGE else self.cluster.gateways
+        for _ in range(1_000):
+            await asyncio.sleep(self.random.uniform(0, 0.004))
+            for message in (messages[-1] for messages in topics if messages):
+                if message.sent_at > since and message.sent_through[-1] in nodes:
+                    await asyncio.sleep(self.random.uniform(0, 4 * broker.speed.latency))
+                    return message.sent_through[-1]
+        return None
+
     async def committing_node(self):
         """The next gateway that works on a transaction for its clients, such as a QoS 2 publish. None if none does."""
         cluster, since = self.cluster, scheduler.now
@@ -167,9 +179,13 @@ async def _cut_off(stage, name):
 
 @node_fault
 async def kill(stage, role):
-    component = stage.cluster.components[name := stage.node(role)]
+    """Half of the kills hit a node that has just received a publish."""
+    aims_at_publish = stage.random.random() < 0.5
+    name = await stage.publishing_node(role) if aims_at_publish else None
+    if name is None:
+        await stage.busy_moment(name := stage.node(role))
+    component = stage.cluster.components[name]
     component.restart_seconds = stage.random.choice((0.2, 3.0, 12.0))
-    await stage.busy_moment(name)
     async with stage.failing(role, name, "is killed"):
         component.process.kill()
 
@@ -185,9 +201,10 @@ async def restart(stage, role):
 
 @node_fault
 async def freeze(stage, role):
-    """Half of the gateways' freezes begin in a transaction, and last until the gateway is lost."""
-    aims_at_transaction = role == GATEWAY and stage.random.random() < 0.5
-    name, durations = await stage.committing_node() if aims_at_transaction else None, _UNTIL_LOST
+    """Half of the freezes begin in a gateway's transaction or an edge's publish, and last until the node is lost."""
+    name, durations = None, _UNTIL_LOST
+    if stage.random.random() < 0.5:
+        name = await (stage.committing_node() if role == GATEWAY else stage.publishing_node(role))
     if name is None:
         name, durations = stage.node(role), _DURATIONS
         await stage.busy_moment(name)

@@ -11,7 +11,14 @@ from itertools import product
 from bench.chaos.plan import V4, V5, WILLS, ClientPlan, PresencePlan, PublisherPlan, SubscriberPlan, twins
 from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation.clients import CarelessPlan, ForgetfulPlan, RestartingPlan, SweepingPlan
-from tests.simulation.hasty_clients import HastyPublisherPlan, HastySubscriberPlan
+from tests.simulation.hasty_clients import (
+    FadingPlan,
+    HastyPublisherPlan,
+    HastySubscriberPlan,
+    PromptedPlan,
+    RacingPlan,
+    WaveringPlan,
+)
 
 ROOT = "sim"
 APPLICATION = "app-"
@@ -222,7 +229,7 @@ def hasty_clients(random):
     """Each subscriber has a filter of its own, so that no other's route serves it."""
     own, wide = f"{ROOT}/hasty/q2", f"{ROOT}/hasty/#"
     brief = {"online": (0.3, 2.5), "offline": (0.0, 0.1)}
-    absent = {"online": (2.0, 4.0), "offline": (6.0, 10.0), "pause": 0.02}
+    absent = {"online": (2.0, 4.0), "offline": (8.0, 12.0), "pause": 0.1}
     device = brief | _rejoining(own, qos := random.randrange(3))
     return [
         _publisher(
@@ -231,6 +238,56 @@ def hasty_clients(random):
         _subscriber(random, "clean-hasty", wide, 1, HastySubscriberPlan, is_persistent=False, **brief),
         _subscriber(random, "device-hasty", own, qos, HastySubscriberPlan, **device),
         _subscriber(random, "device-returning", f"{ROOT}/hasty/q1", 1, HastySubscriberPlan, **absent),
+    ]
+
+
+@feature
+def racing_changes(random):
+    """They stay connected for long, because an absence excuses the loss of what may be delivered at QoS 0."""
+    topic, name = f"{ROOT}/racing/q2", f"{random.choice(('device-', APPLICATION))}racing"
+    changing = {"changes": tuple(product([topic], (0, 0, 1, 2))), "between_changes": (0.2, 1.5)}
+    wavering = {"online": (2.0, 12.0), "offline": (0.2, 0.5)}
+    return [
+        _publisher(random, "racing", plan=HastyPublisherPlan, pace=1.0),
+        _subscriber(random, name, topic, 0, RacingPlan, **_STEADY, **changing),
+        _subscriber(random, "device-wavering", f"{ROOT}/racing/q1", 0, WaveringPlan, **wavering),
+    ]
+
+
+@feature
+def racing_values(random):
+    """A retained value is published just as its topic gets a subscriber. Most topics have no other."""
+    topics = [f"{ROOT}/values/{number}" for number in range(30)]
+    changing = {"changes": tuple(product(topics, [1])), "between_changes": (0.2, 1.5)} | _STEADY
+    kind = random.choice(("device-", APPLICATION, "clean-"))
+    return [
+        _publisher(random, "values", (1,), pace=1.0),
+        PromptedPlan("publisher-prompted", V5, tuple(product(topics, [random.choice((1, 2))])), retained=1.0),
+        _subscriber(
+            random, f"{kind}values", topics[0], 1, RacingPlan, is_persistent=kind != "clean-", **changing
+        ),
+    ]
+
+
+@feature
+def lost_acknowledgements(random):
+    names, brief = ("device-fading", f"{APPLICATION}fading"), {"online": (1.0, 5.0), "offline": (0.0, 1.0)}
+    return [
+        _publisher(random, "fading", plan=HastyPublisherPlan, pace=1.0),
+        *(_subscriber(random, name, f"{ROOT}/fading/#", 2, FadingPlan, **brief) for name in names),
+    ]
+
+
+@feature
+def backlogs(random):
+    """Slow clients that have unsent messages whenever they leave, or their forwarder changes."""
+    filter, slow = f"{ROOT}/backlogs/#", {"pause": 0.8, "online": (2.0, 6.0)}
+    group = f"$share/backlogs/{filter}"
+    return [
+        _publisher(random, "backlogs", (1,), pace=4.0),
+        _subscriber(random, "device-behind", filter, 1, **slow, offline=(0.5, 2.0)),
+        _subscriber(random, "member-steady", group, 1, **_STEADY),
+        _subscriber(random, "member-behind", group, 1, RestartingPlan, **slow, offline=(6.0, 10.0)),
     ]
 
 

@@ -1,4 +1,4 @@
-"""Clients that act in the very moment in which a guarantee begins. Random timing would seldom meet it."""
+"""Clients that act in the very moment in which a guarantee is at risk. Random timing would seldom meet it."""
 
 from __future__ import annotations
 
@@ -9,16 +9,24 @@ from dataclasses import dataclass
 from bench.chaos.plan import PublisherPlan, SubscriberPlan
 from bench.chaos.traffic import Publisher, Subscriber
 from edge.client import ConnectionLostError
+from edge.mqtt.protocol import PacketType
+from sluicemq.formats.topics import matches
+from tests.simulation.omissions import omit_packets
 
 _AT_ONCE = 0.0001
 """Seconds. The verdict needs a message to be published strictly after the answer."""
+_IN_TRANSIT = (0.0, 0.002, 0.01, 0.03)
+"""Seconds after which a message can be anywhere between its publisher and its subscriber."""
+_LAST_MOMENT = 0.3
+"""Seconds in which a QoS 2 delivery gets as far as its client lets it."""
+_LOST_TOGETHER = ({PacketType.PUBCOMP}, {PacketType.PUBACK, PacketType.PUBREC, PacketType.PUBCOMP})
 _publishers = []
 """An interpreter runs one seed."""
 
 
 @dataclass(frozen=True)
 class HastyPublisherPlan(PublisherPlan):
-    """It also publishes just after a hasty subscriber's CONNACK or SUBACK, and just before it leaves."""
+    """It also publishes when a subscriber of this module prompts it, and just before it leaves."""
 
 
 class HastyPublisher(Publisher):
@@ -26,24 +34,43 @@ class HastyPublisher(Publisher):
         super().__init__(context, plan)
         _publishers.append(self)
 
-    def publish_on_all_topics(self):
+    def publish_for(self, filter):
         for topic, qos in self.plan.topics:
-            if self._context.is_roaming and len(self._in_flight) < self._history.limits.in_flight:
+            has_room = len(self._in_flight) < self._history.limits.in_flight
+            if self._context.is_roaming and has_room and matches(filter, topic):
                 self.publish_next(topic, qos)
 
     async def _await_turn(self, _client):
-        self.publish_on_all_topics()
-        await asyncio.sleep(self._choice.choice((0.0, 0.002, 0.02)))
+        self.publish_for("#")
+        await asyncio.sleep(self._choice.choice(_IN_TRANSIT))
+
+
+@dataclass(frozen=True)
+class PromptedPlan(PublisherPlan):
+    """It publishes only when it is prompted, so that no later value hides a lost one."""
+
+
+class Prompted(HastyPublisher):
+    async def publish(self):
+        pass
+
+    async def _await_turn(self, _client):
+        pass
+
+
+def _prompt(filter):
+    for publisher in _publishers:
+        asyncio.get_running_loop().call_later(_AT_ONCE, publisher.publish_for, filter)
 
 
 @dataclass(frozen=True)
 class HastySubscriberPlan(SubscriberPlan):
-    """It prompts the hasty publishers, and like many libraries repeats its SUBSCRIBE after some CONNACKs."""
+    """It prompts after each CONNACK and SUBACK, and like many libraries repeats its SUBSCRIBE after some CONNACKs."""
 
 
 class HastySubscriber(Subscriber):
     async def _prepare(self, client, session_present):
-        self._prompt()
+        _prompt(self.plan.filter)
         await super()._prepare(client, session_present)
 
     async def _work(self, client):
@@ -54,8 +81,57 @@ class HastySubscriber(Subscriber):
 
     async def _change(self, client, filter, qos):
         await super()._change(client, filter, qos)
-        self._prompt()
+        _prompt(filter)
 
-    def _prompt(self):
-        for publisher in _publishers:
-            asyncio.get_running_loop().call_later(_AT_ONCE, publisher.publish_on_all_topics)
+
+@dataclass(frozen=True)
+class RacingPlan(SubscriberPlan):
+    """It prompts just before each change, which then meets a message in transit."""
+
+
+class Racing(Subscriber):
+    async def _change(self, client, filter, qos):
+        _prompt(filter)
+        await asyncio.sleep(self._choice.choice(_IN_TRANSIT))
+        await super()._change(client, filter, qos)
+
+
+@dataclass(frozen=True)
+class WaveringPlan(SubscriberPlan):
+    """It abandons a CONNECT before each real one, at the same node. Its session has then moved unnoticed."""
+
+
+class Wavering(Subscriber):
+    async def _connect(self, node):
+        if self._context.is_roaming:
+            await self._give_up(node)
+        return await super()._connect(node)
+
+    async def _prepare(self, client, session_present):
+        _prompt(self.plan.filter)
+        await super()._prepare(client, session_present)
+
+
+@dataclass(frozen=True)
+class FadingPlan(SubscriberPlan):
+    """Its connections fail in the middle of a delivery, and its last acknowledgements are lost."""
+
+
+class Fading(Subscriber):
+    async def _await_turn(self, client):
+        if self._context.is_roaming:
+            lost = self._choice.choice(_LOST_TOGETHER)
+            omit_packets(client, lambda frame: frame[0] >> 4 in lost)
+            self._record("loses its last acknowledgements")
+            _prompt(self.plan.filter)
+            await asyncio.sleep(_LAST_MOMENT)
+
+
+HASTY_CLIENTS = {
+    HastyPublisherPlan: HastyPublisher,
+    PromptedPlan: Prompted,
+    HastySubscriberPlan: HastySubscriber,
+    RacingPlan: Racing,
+    WaveringPlan: Wavering,
+    FadingPlan: Fading,
+}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from math import nextafter
 
-from bench.chaos.history import GATEWAY, KAFKA, NEVER, Arrival, Change, Message
+from bench.chaos.history import GATEWAY, KAFKA, NEVER, ROLES, Arrival, Change, Message
 from bench.chaos.verdict.cases import Case, Guarantee
 from bench.chaos.verdict.duplicates import resent_to
 from bench.chaos.verdict.excuses import Cause, Excuse
@@ -37,6 +37,7 @@ def check_retained(evidence: Evidence) -> Iterator[Case]:
                 ]
                 if earlier and change.qos and change.acknowledged_at < NEVER:
                     yield _check_read(evidence, subscriber, reception, change, earlier)
+                yield from _check_race(evidence, subscriber, reception, change)
 
 
 def replacing(health: Health, older: Message, newer: Message, whom: str, bound: int) -> list[Cause]:
@@ -88,6 +89,39 @@ def _check_read(
             causes.append(Cause(Excuse.HALF_QUEUE, event, asked_at, topics))
     causes += subscriber.queue.dropping(asked_at, subscribe.acknowledged_at, due_at)
     return case.violated(f"the value {current.described} is missing for {event}", due_at).unless(*causes)
+
+
+def _check_race(
+    evidence: Evidence, subscriber: Subscriber, reception: Reception, subscribe: Change
+) -> Iterator[Case]:
+    """A value that is published during a SUBSCRIBE arrives as a copy or live, or a newer one does.
+
+    Only a lasting subscription above QoS 0 shows that, and only if nothing has failed at that moment.
+    """
+    asked_at, answered_at, messages = subscribe.sent_at, subscribe.acknowledged_at, reception.messages
+    racing = [
+        value
+        for value in messages
+        if value.retain
+        and value.qos
+        and value.sent_at <= answered_at < NEVER
+        and asked_at <= value.acknowledged_at
+    ]
+    if not racing or racing[-1].spooled_by:
+        return
+    value, case = racing[-1], Case(Guarantee.RETAINED, "values during a SUBSCRIBE")
+    settled_at = max(answered_at, value.acknowledged_at)
+    due_at = subscriber.deadlines.clock.after(settled_at, DUE)
+    if evidence.health.outages(value.sent_at, settled_at + RECENT, "", ROLES):
+        return
+    arrived = (messages[arrival.number] for arrival in reception.arrivals if asked_at < arrival.at <= due_at)
+    if any(other.retain and other.number >= value.number for other in arrived):
+        yield case
+    elif due_at <= subscriber.session.ended_at and min(reception.levels(answered_at, due_at)) > 0:
+        event = f"the SUBSCRIBE of {subscriber.session.client} at {asked_at:.1f} s"
+        yield case.violated(f"the value {value.described} is missing after {event}", due_at).unless(
+            *subscriber.queue.dropping(asked_at, settled_at, due_at)
+        )
 
 
 def _routed(subscriber: Subscriber, start: float, end: float) -> int:
