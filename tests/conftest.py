@@ -13,7 +13,7 @@ from dataclasses import dataclass
 import pytest
 from hypothesis import HealthCheck, settings
 
-from admin.stack.embedded import Stack, StackOptions, embedded_stack
+from admin.stack.embedded import Stack, StackOptions
 from admin.stack.kafka import running_kafka
 from identity.database import open_database
 from kafkaio import shared_clients
@@ -22,9 +22,17 @@ from tests import jvm_names
 from tests.conformance.collection import ALL_TESTS
 from tests.cpu_times import CpuTimes
 from tests.kafkaio.mock_cluster import MockCluster
+from tests.live.venues import VENUE_MARKS
 from tests.roles import edge_count, placements_of
 from tests.seeds import FULL_EXAMPLES
-from tests.sharing import GroupScheduling, ends_named_group, in_start_order
+from tests.sharing import (
+    GroupScheduling,
+    changes_named_group,
+    in_start_order,
+    runs_beside_sensitive_tests,
+    take_only_idle_cpu,
+)
+from tests.stacks import disposable_stack
 from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
 from tools.browser import chromium, running_chromium
 
@@ -105,7 +113,7 @@ def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config)
             "SLUICEMQ_EXCLUSIVE_SUBSCRIPTIONS": "true",
         },
     )
-    with embedded_stack(options) as stack:
+    with disposable_stack(options) as stack:
         yield stack
 
 
@@ -155,6 +163,8 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "roles(*placements): what `gw1` and `gw2` are; see tests/roles.py")
+    for mark in VENUE_MARKS:
+        config.addinivalue_line("markers", mark)
     if count := config.getoption("--cpu-times"):
         config.pluginmanager.register(CpuTimes(count))
 
@@ -200,10 +210,17 @@ def pytest_collection():
         gc.enable()
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    """Before the fixtures, so that the processes which they start inherit the priority."""
+    if runs_beside_sensitive_tests(item):
+        take_only_idle_cpu()
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item, nextitem):
-    """Stop a group's servers when it ends. Left idle, they would slow down the rest of the run."""
-    if ends_named_group(item, nextitem):
+    """Stop the servers before and after a named group. Left idle, they would slow down the rest of the run."""
+    if changes_named_group(item, nextitem):
         # pytest has no public way to finalize session fixtures early. They start again on their next use.
         item.session._setupstate.teardown_exact(None)
 

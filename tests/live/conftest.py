@@ -12,16 +12,11 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from tests.live.consoles import administered
 from tests.live.peers import Peer
-from tests.live.venues import MARKS, is_live, runs_here
+from tests.live.venues import IS_SIMULATED, is_live, runs_here
 from tests.roles import PLACEMENTS
 
 Connecting = Callable[..., Awaitable[Peer]]
 """As `Peer.connect`."""
-
-
-def pytest_configure(config):
-    for mark in MARKS:
-        config.addinivalue_line("markers", mark)
 
 
 def pytest_collection_modifyitems(config, items):
@@ -29,6 +24,12 @@ def pytest_collection_modifyitems(config, items):
     elsewhere = {item: None for item in items if is_live(item) and not runs_here(item)}
     config.hook.pytest_deselected(items=list(elsewhere))
     items[:] = [item for item in items if item not in elsewhere]
+
+
+def pytest_report_collectionfinish(config):
+    if config.stash.get(IS_SIMULATED, False):
+        return "Live tests that are `only_real` are deselected: run them with pytest."
+    return "Most live tests run on the simulation: python -m tests.simulation.live tests/live"
 
 
 @pytest.fixture(scope="module")

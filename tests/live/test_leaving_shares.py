@@ -90,6 +90,7 @@ async def test_a_backlog_goes_to_the_next_member_of_that_group_only(gw1, gw2, to
             assert sorted(await successor.take(count - 1), key=int) == jobs[1:]
         await publish(publisher, topic, [count])
         assert await bystander.take(1) == [str(count)]
+        assert await successor.take(1) == [str(count)]  # Otherwise the group still owes it to a member.
     async with device(gw2, name, V5) as leaver:
         assert await leaver.next() == Publish(topic, b"0", 1, dup=True, packet_id=begun.packet_id)
         assert await leaver.raw.until_pong() == b""

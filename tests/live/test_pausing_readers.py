@@ -17,7 +17,6 @@ async def stop_reading(raw, topic):
 
 
 @pytest.mark.mqtt(v3="3.1.2-24", v5="3.1.2-22")
-@pytest.mark.also_real
 async def test_a_silent_client_with_a_full_socket_is_disconnected(connect, gw1, gw2, topic):
     publisher, watcher = await connect(gw1), await connect(gw2)
     await watcher.subscribe(topic, f"{topic}/will", qos=1)

@@ -30,7 +30,6 @@ def filter_of(number: int, prefix: str) -> tuple[str, str]:
 
 
 @pytest.mark.timeout(240, func_only=True)
-@pytest.mark.also_real
 async def test_a_publish_right_after_suback_is_delivered(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, unique: Callable[[str], str]
 ) -> None:

@@ -16,7 +16,7 @@ import pytest
 
 IS_SIMULATED = pytest.StashKey[bool]()
 """Set in the configuration of a run on the simulation."""
-MARKS = (
+VENUE_MARKS = (
     "also_real: the first case of this live test also runs on a real stack; see tests/live/venues.py",
     "only_real(reason): this live test cannot run on the simulation; see tests/live/venues.py",
 )

@@ -8,7 +8,6 @@ import pytest
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import NewTopic, OffsetSpec
 
-from contracts.kafka_topics import KafkaTopic
 from kafkaio.clients import (
     READER_SETTINGS,
     group_settings,
@@ -17,7 +16,6 @@ from kafkaio.clients import (
     new_producer,
     new_transactional_producer,
 )
-from tests.new_topics import await_leaders
 
 TIMEOUT = 60.0
 """Seconds. Only a failing test reaches it."""
@@ -30,6 +28,7 @@ class Clients:
     def __init__(self, kafka, unique):
         self._kafka, self._unique, self._consumers = kafka, unique, []
         self.admin = new_admin(kafka)
+        self._observer = self.consumer()
 
     def close(self):
         for consumer in self._consumers:
@@ -38,14 +37,20 @@ class Clients:
     def topic(self, name=None, partitions=1, settings=None):
         name = name or self._unique("contract")
         self.admin.create_topics([NewTopic(name, partitions, 1, config=settings or {})])[name].result()
-        await_leaders(self._kafka, [KafkaTopic(name, partitions)])
+        poll_until(lambda: self._has_leaders(name, partitions))
         return name
 
     def producer(self, settings=None):
         return new_producer(self._kafka, settings)
 
+    def fill(self, topic, *values):
+        """An idempotent producer would take a second to get its id."""
+        producer = self.producer({"enable.idempotence": False, "max.in.flight": 1})
+        assert write(producer, topic, *values) == [None] * len(values)
+
     def transactional(self, id=None, settings=None):
-        producer = new_transactional_producer(self._kafka, id or self._unique("transactional"), settings)
+        id = id or self._unique("transactional")
+        producer = new_transactional_producer(self._kafka, id, settings)
         producer.init_transactions(TIMEOUT)
         return producer
 
@@ -72,6 +77,14 @@ class Clients:
     def delete_before(self, topic, offset):
         [future] = self.admin.delete_records([TopicPartition(topic, 0, offset)]).values()
         future.result()
+
+    def _has_leaders(self, topic, partitions):
+        try:
+            for number in range(partitions):
+                self._observer.get_watermark_offsets(TopicPartition(topic, number), TIMEOUT)
+        except KafkaException:
+            return False
+        return True
 
 
 class Member:

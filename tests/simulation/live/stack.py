@@ -22,7 +22,7 @@ class Server:
     """Kafka or the store. Neither is a simulated process, and both keep their data."""
 
     def __init__(self, model, seconds_to_restart):
-        self.restarts = 0
+        self.restarts, self._is_stopped = 0, False
         self._model, self._seconds_to_restart, self._recovered = model, seconds_to_restart, Waiters()
 
     def signal(self, number):
@@ -37,7 +37,14 @@ class Server:
     def wait_ready(self, seconds):
         assert self._recovered.wait_for(lambda: not self._model.is_down, seconds)
 
+    def stop(self):
+        """The next stack needs it, so it is ready at once. `simulated_stack` empties it."""
+        self._is_stopped = True
+        self._model.recover()
+
     def _restart(self):
+        if self._is_stopped:
+            return
         self.restarts += 1
         self._model.recover()
         self._recovered.notify_all()
@@ -65,6 +72,11 @@ class Program:
     def wait_ready(self, seconds):
         self._cluster.wait_ready(self._component.name, seconds)
 
+    def stop(self):
+        self._component.restart_seconds = None
+        self._component.main = lambda _kafka, _ready: None  # A restart may be scheduled already.
+        self._component.process.kill()
+
 
 class Supervisor:
     """What `Stack` needs of one. Each component has a single milestone: it is ready."""
@@ -79,6 +91,9 @@ class Supervisor:
 
     def signal(self, name, number):
         self._parts[name].signal(number)
+
+    def stop_part(self, name):
+        self._parts[name].stop()
 
     def wait_for(self, name, _milestone, seconds):
         self._parts[name].wait_ready(seconds)
@@ -105,12 +120,10 @@ def simulated_stack(options):
     create_topics(KAFKA, cluster.topics.shared(cluster.layout.partitions), replication=1)
     propose_rules(KAFKA, cluster.topics, options.ordering_rules or DEFAULT_RULES)
     cluster.start()
-    yield SimulatedStack(
-        list(cluster.addresses.values()), KAFKA, options.data, Supervisor(cluster), store.URL
-    )
-    for component in cluster.components.values():
-        component.restart_seconds = None
-        component.process.kill()
+    supervisor = Supervisor(cluster)
+    yield SimulatedStack(list(cluster.addresses.values()), KAFKA, options.data, supervisor, store.URL)
+    for name in supervisor.names:
+        supervisor.stop_part(name)
     broker.reset()
     METADATA.drop_all(store.server.engine)
     METADATA.create_all(store.server.engine)
