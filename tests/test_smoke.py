@@ -5,13 +5,14 @@ import asyncio
 import pytest
 
 import sluicemq.spark as mqtt
-from admin.stack.embedded import StackOptions, embedded_stack
+from admin.stack.embedded import StackOptions
 from edge.mqtt.packets import Will
 from tests.live.conftest import connect, topic
 from tests.live.device import device, numbered, publish_all
 from tests.live.integrations import test_session as integrations
 from tests.live.peers import eventually
 from tests.spark_session import spark_session
+from tests.stacks import disposable_stack
 from tests.upgrade.sessions import wait_until_stored
 
 __all__ = ["connect", "topic"]
@@ -28,7 +29,7 @@ def stack(tmp_path_factory):
         partitions=1,
         gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": "app.*"},
     )
-    with embedded_stack(options) as stack:
+    with disposable_stack(options) as stack:
         yield stack
         assert [part for part in stack.supervisor.names if stack.restarts(part)] == []
 

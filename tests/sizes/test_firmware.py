@@ -7,10 +7,11 @@ from contextlib import closing, contextmanager
 import pytest
 import uvloop
 
-from admin.stack.embedded import StackOptions, embedded_stack
+from admin.stack.embedded import StackOptions
 from bench.load.connections import allow_files
 from stores import open_store
 from tests.sizes.load import GROWTH_MIB, Load, Run, peaks_mib, restarted
+from tests.stacks import disposable_stack
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_200)]
 
@@ -30,7 +31,7 @@ class StoredRun(Run):
 @contextmanager
 def default_stack(folder, store=None):
     allow_files(16_000)
-    with embedded_stack(StackOptions(folder / "data", default_partitions=1, store=store)) as stack:
+    with disposable_stack(StackOptions(folder / "data", default_partitions=1, store=store)) as stack:
         yield stack
     shutil.rmtree(folder)  # gigabytes
 

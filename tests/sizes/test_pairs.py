@@ -7,9 +7,10 @@ from math import isqrt
 import pytest
 import uvloop
 
-from admin.stack.embedded import StackOptions, embedded_stack
+from admin.stack.embedded import StackOptions
 from bench.load.connections import allow_files
 from tests.sizes.load import GROWTH_MIB, HOOKS, KINDS, Load, Run, peaks_mib, restarted
+from tests.stacks import disposable_stack
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -86,7 +87,7 @@ def small_stack(tmp_path_factory):
             "SLUICEMQ_APP_REMOVAL_DELAY_SEC": "60",
         },
     )
-    with embedded_stack(options) as stack:
+    with disposable_stack(options) as stack:
         yield stack, peaks_mib(stack)
     shutil.rmtree(folder)  # tens of gigabytes
 

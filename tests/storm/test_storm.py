@@ -9,12 +9,13 @@ import httpx
 import pytest
 import uvloop
 
-from admin.stack.embedded import StackOptions, embedded_stack
+from admin.stack.embedded import StackOptions
 from bench.fleet.links import Listeners
 from bench.fleet.retrying import Retries
 from bench.fleet.storm import Storm, run_storm
 from bench.load.connections import allow_files
 from bench.load.process import ROOT
+from tests.stacks import disposable_stack
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
@@ -52,7 +53,7 @@ async def watched_storm(port, metrics_url):
 def test_all_devices_of_a_storm_get_in_and_connected_clients_are_unharmed(tmp_path):
     # The gateway inherits the limit, and also holds sockets that were given up.
     allow_files(3 * STORM.devices)
-    with embedded_stack(StackOptions(tmp_path, gateways=1, default_partitions=1)) as stack:
+    with disposable_stack(StackOptions(tmp_path, gateways=1, default_partitions=1)) as stack:
         outcome, passed, waiting = uvloop.run(watched_storm(stack.mqtt[0].port, stack.metrics["gw1"]))
         restarts = stack.restarts("gw1")
 
