@@ -26,11 +26,12 @@ from tests.live.venues import VENUE_MARKS
 from tests.roles import edge_count, placements_of
 from tests.seeds import FULL_EXAMPLES
 from tests.sharing import (
+    BACKGROUND_TIMEOUT,
     GroupScheduling,
     changes_named_group,
     in_start_order,
+    lower_priority,
     runs_beside_sensitive_tests,
-    take_only_idle_cpu,
 )
 from tests.stacks import disposable_stack
 from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
@@ -196,6 +197,8 @@ def pytest_collection_modifyitems(config, items):
             if suite_of(item) != "system":
                 item.add_marker(pytest.mark.flaky(reruns=0))
     items[:] = in_start_order(items)
+    for item in filter(runs_beside_sensitive_tests, items):
+        item.add_marker(pytest.mark.timeout(BACKGROUND_TIMEOUT), append=False)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -214,7 +217,7 @@ def pytest_collection():
 def pytest_runtest_setup(item):
     """Before the fixtures, so that the processes which they start inherit the priority."""
     if runs_beside_sensitive_tests(item):
-        take_only_idle_cpu()
+        lower_priority()
 
 
 @pytest.hookimpl(trylast=True)

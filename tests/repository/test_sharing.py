@@ -1,8 +1,19 @@
-"""The groups in tests/sharing.py match the tests."""
+"""The groups in tests/sharing.py match the tests, and the workers get them in the right order."""
 
 from __future__ import annotations
 
-from tests.sharing import GROUPS, group_of
+import os
+import subprocess
+import sys
+from collections import deque
+from random import Random
+from unittest.mock import Mock
+
+import pytest
+
+from admin.stack.wheel import SOURCE
+from tests.seeds import seeds
+from tests.sharing import BACKGROUND, GROUPS, SENSITIVE, GroupScheduling, group_of
 
 
 def test_every_path_exists(pytestconfig):
@@ -11,3 +22,67 @@ def test_every_path_exists(pytestconfig):
 
 def test_any_other_file_is_its_own_group():
     assert group_of("tests/contracts/test_topics.py::test_c[a::b]") == "tests/contracts/test_topics.py"
+
+
+class Worker:
+    """Like one of xdist, it runs a test only once it knows the next one, or that there is none."""
+
+    def __init__(self):
+        self.gateway = Mock()
+        self.shutting_down = False
+        self.queue = deque()
+
+    def send_runtest_some(self, indexes):
+        assert not self.shutting_down
+        self.queue.extend(indexes)
+
+    def shutdown(self):
+        self.shutting_down = True
+
+    def can_run(self):
+        return len(self.queue) >= (1 if self.shutting_down else 2)
+
+
+def run_in_random_order(tests, chance):
+    """The tests with their workers, in the order in which they finish."""
+    workers = [Worker() for _ in range(3)]
+    scheduler = GroupScheduling(Mock(getvalue=lambda _option: ["3*popen"]), Mock())
+    for worker in workers:
+        scheduler.add_node(worker)
+        scheduler.add_node_collection(worker, tests)
+    scheduler.schedule()
+    while ready := [worker for worker in workers if worker.can_run()]:
+        worker = chance.choice(ready)
+        index = worker.queue.popleft()
+        yield tests[index], worker
+        scheduler.mark_test_complete(worker, index)
+
+
+@pytest.mark.parametrize("seed", seeds(100))
+def test_only_the_background_runs_beside_the_sensitive_groups(seed):
+    chance = Random(seed)
+
+    def tests_of(groups):
+        return [f"{group}::test_{number}" for group in groups for number in range(chance.randint(1, 6))]
+
+    ordinary = tests_of(f"tests/test_{number}.py" for number in range(chance.randint(3, 8)))
+    sensitive, background = tests_of(SENSITIVE), tests_of(BACKGROUND[: chance.randint(0, 2)])
+    tests = [*ordinary, *sensitive, *background]
+    finished = list(run_in_random_order(tests, chance))
+
+    assert sorted(test for test, _ in finished) == sorted(tests)
+    foreground = [test for test, _ in finished if test not in background]
+    assert foreground[len(ordinary) :] == sensitive
+    slowed_workers = set()
+    for test, worker in finished:
+        if test in background:
+            slowed_workers.add(worker)
+        else:
+            assert worker not in slowed_workers
+
+
+@pytest.mark.integration
+def test_a_worker_and_its_children_can_lower_their_priority():
+    program = "import os, tests.sharing; tests.sharing.lower_priority(); os.system('nice')"
+    niceness = int(subprocess.check_output([sys.executable, "-c", program], cwd=SOURCE))
+    assert niceness == min(os.nice(0) + 10, 19)
