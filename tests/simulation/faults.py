@@ -101,11 +101,11 @@ class Stage:
                 client.move()
         await asyncio.sleep(seconds - patience)
 
-    async def busy_moment(self, name):
+    async def busy_moment(self, name, every=0.004):
         """Soon after a process has sent a request to Kafka. A random moment would find most of them idle."""
         clients, since = broker.links[name].clients, scheduler.now
         for _ in range(500):
-            await asyncio.sleep(self.random.uniform(0, 0.004))
+            await asyncio.sleep(self.random.uniform(0, every))
             if any(client.used_at > since and hasattr(client, "produce") for client in clients):
                 return
 
@@ -117,7 +117,6 @@ class Stage:
             await asyncio.sleep(self.random.uniform(0, 0.004))
             for message in (messages[-1] for messages in topics if messages):
                 if message.sent_at > since and message.sent_through[-1] in nodes:
-                    await asyncio.sleep(self.random.uniform(0, 4 * broker.speed.latency))
                     return message.sent_through[-1]
         return None
 
@@ -168,8 +167,8 @@ async def _recover_unevenly(stage, name):
 
 
 @asynccontextmanager
-async def _cut_off(stage, name):
-    link, is_stall = broker.links[name], stage.random.random() < 0.5
+async def _cut_off(stage, name, *, may_stall=True):
+    link, is_stall = broker.links[name], may_stall and stage.random.random() < 0.5
     stage.context.timeline.announce(f"FAULT {name}'s connections {'stall' if is_stall else 'are reset'}")
     link.stalls, link.resets = int(is_stall), int(not is_stall)
     yield
@@ -179,15 +178,22 @@ async def _cut_off(stage, name):
 
 @node_fault
 async def kill(stage, role):
-    """Half of the kills hit a node that has just received a publish."""
+    """Half of the kills hit a node as it writes a publish. It loses Kafka first, so its last requests never arrive."""
     aims_at_publish = stage.random.random() < 0.5
     name = await stage.publishing_node(role) if aims_at_publish else None
     if name is None:
         await stage.busy_moment(name := stage.node(role))
+    else:
+        await stage.busy_moment(name, every=broker.speed.latency / 2)
     component = stage.cluster.components[name]
     component.restart_seconds = stage.random.choice((0.2, 3.0, 12.0))
     async with stage.failing(role, name, "is killed"):
-        component.process.kill()
+        if aims_at_publish:
+            async with _cut_off(stage, name, may_stall=False):
+                await asyncio.sleep(stage.random.uniform(0.5, 2.0))
+                component.process.kill()
+        else:
+            component.process.kill()
 
 
 @node_fault
@@ -242,6 +248,8 @@ async def kafka_outage(stage):
         broker.is_down, broker.is_frozen = is_crash, not is_crash
         await stage.hold()
         broker.recover()
+        if not is_crash:  # Group sessions may have expired, and one node rejoins later than the others.
+            await _recover_unevenly(stage, stage.node(GATEWAY))
 
 
 @fault(weight=3.0)

@@ -270,6 +270,22 @@ def racing_values(random):
 
 
 @feature
+def value_bursts(random):
+    """Several values of one topic are in transit during each SUBSCRIBE, and a tree's copies take a while."""
+    topic, tree = f"{ROOT}/bursts/hot", [f"{ROOT}/bursts/tree/{number}" for number in range(10)]
+    racing = _STEADY | _rejoining(topic, 1) | {"between_changes": (0.3, 2.0)}
+    slow = {"is_persistent": False, "pause": 0.05, "online": (3.0, 6.0), "offline": (0.0, 1.0)}
+    return [
+        _publisher(random, "bursts", (1,), pace=1.0),
+        PromptedPlan("publisher-hot", V5, ((topic, 1),) * 3, retained=1.0),
+        _subscriber(random, "clean-hot", topic, 1, RacingPlan, is_persistent=False, **racing),
+        _subscriber(random, f"{random.choice(('device-', APPLICATION))}hot", topic, 1, RacingPlan, **racing),
+        PromptedPlan("publisher-tree", V5, tuple(product(tree, [1])), retained=0.05),
+        _subscriber(random, "clean-tree", f"{ROOT}/bursts/tree/#", 1, HastySubscriberPlan, **slow),
+    ]
+
+
+@feature
 def lost_acknowledgements(random):
     names, brief = ("device-fading", f"{APPLICATION}fading"), {"online": (1.0, 5.0), "offline": (0.0, 1.0)}
     return [

@@ -58,9 +58,9 @@ class Prompted(HastyPublisher):
         pass
 
 
-def _prompt(filter):
+def _prompt(filter, seconds=_AT_ONCE):
     for publisher in _publishers:
-        asyncio.get_running_loop().call_later(_AT_ONCE, publisher.publish_for, filter)
+        asyncio.get_running_loop().call_later(seconds, publisher.publish_for, filter)
 
 
 @dataclass(frozen=True)
@@ -86,14 +86,21 @@ class HastySubscriber(Subscriber):
 
 @dataclass(frozen=True)
 class RacingPlan(SubscriberPlan):
-    """It prompts just before each change, which then meets a message in transit."""
+    """It prompts just before or during each change, which then meets a message in transit."""
 
 
 class Racing(Subscriber):
+    _last_change_seconds = 0.0
+
     async def _change(self, client, filter, qos):
-        _prompt(filter)
-        await asyncio.sleep(self._choice.choice(_IN_TRANSIT))
+        if self._choice.random() < 0.5:
+            _prompt(filter, self._choice.uniform(0, self._last_change_seconds))
+        else:
+            _prompt(filter)
+            await asyncio.sleep(self._choice.choice(_IN_TRANSIT))
+        began_at = self._timeline.now()
         await super()._change(client, filter, qos)
+        self._last_change_seconds = self._timeline.now() - began_at
 
 
 @dataclass(frozen=True)
