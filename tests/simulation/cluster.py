@@ -31,7 +31,8 @@ from tests.simulation.sink import Sink
 
 log = logging.getLogger(__name__)
 
-KAFKA = "kafka:9092"
+KAFKA = "kafka.invalid:9092"
+"""The model ignores addresses. This one would lead nowhere if a real client got it."""
 _FIRST_PORT = 2_000
 _RESTART_SECONDS = 1.0
 
@@ -114,7 +115,7 @@ class Cluster:
         process.clock_offset, component.starts = component.clock_offset, component.starts + 1
         process.on_exit.append(partial(self._ended, component, process))
         # The product keeps some state for each Kafka address, which must not be shared between processes.
-        process.start(partial(self._main, component, f"kafka-of-{name}-{process.pid}:9092"))
+        process.start(partial(self._main, component, f"kafka-of-{name}-{process.pid}.invalid:9092"))
 
     def wait_ready(self, name, seconds=120.0):
         component = self.components[name]

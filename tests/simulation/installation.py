@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 import os
 import pkgutil
@@ -27,6 +28,7 @@ def install():
     from tests.simulation import store
 
     store.install()
+    _keep_every_process_state()
     scheduler.on_switch = _exchange_cluster_time
     number_instances()
 
@@ -61,7 +63,16 @@ def _import_roles():
     importlib.import_module("admin.node.combined")
 
 
+def _keep_every_process_state():
+    """These caches are sized for one process. Many restarts would evict the entry of a node that still runs."""
+    from kafkaio import shared_clients
+    from sluicemq.kafka import timeouts
+
+    shared_clients._of_process = functools.cache(shared_clients._of_process.__wrapped__)
+    timeouts._round_trip = functools.cache(timeouts._round_trip.__wrapped__)
+
+
 def _exchange_cluster_time(left, entered):
-    """Each process learns the cluster's time for itself. It is the product's only such variable."""
+    """Each process learns the cluster's time for itself. The product keeps it in a module's variable."""
     clock = sys.modules["contracts.wall_clock"]
     left.booted_at, clock._booted_at = clock._booted_at, getattr(entered, "booted_at", None)
