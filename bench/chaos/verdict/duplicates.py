@@ -23,6 +23,8 @@ def check_duplicates(evidence: Evidence) -> Iterator[Case]:
 
 def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Reception) -> Iterator[Case]:
     case, session = Case(Guarantee.NO_DUPLICATES, reception.kind), subscriber.session
+    # Each of a client's sessions can get a different one of a resent message's copies.
+    receiver = f"the session of {session.client} from {session.connections[0].opened_at:.1f} s"
     by_number: dict[int, list[Arrival]] = defaultdict(list)
     for arrival in reception.live:
         by_number[arrival.number].append(arrival)
@@ -35,7 +37,7 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
         of_receiver = partial(resent_to, evidence, subscriber)
         of_cluster = partial(_made_by_failure, evidence, subscriber, message, copies)
         for copy, causes in explain_repeats(
-            message, copies, session.client, subscriber.deadlines, of_receiver, of_cluster
+            message, copies, receiver, subscriber.deadlines, of_receiver, of_cluster
         ):
             repeated = f"{message.described} is repeated for {session.receiver(copy.arrival)}"
             if causes and copy.arrival in misplaced:
