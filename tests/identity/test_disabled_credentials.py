@@ -30,6 +30,8 @@ from stores.sql_engine import parse_url
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.identity.providers.test_scram import SECRET, ForeignClient, played
 
+pytestmark = pytest.mark.integration
+
 ANN = BasicCredentials(
     name="ann", client_id="c", username="ann", password_hash=hash_password(b"pw"), rules=Rules(("ä",), ())
 )

@@ -27,6 +27,8 @@ from identity.unauthorized import LONGEST, Unauthorized, UnauthorizedClients
 from identity.users import Users
 from tests.identity.conftest import Clock
 
+pytestmark = pytest.mark.integration
+
 HASH = "$argon2id$v=19$m=8,t=1,p=1$c29tZXNhbHQ$abc"
 VERIFIERS = {"SCRAM-SHA-256": ScramVerifier(4096, b"salt\0", b"stored", b"server")}
 ALL_KINDS: list[Credentials] = [
@@ -200,7 +202,6 @@ class TestUsers:
         for password in ("", "admin", "sysadmin", "public"):
             assert users.authenticate("admin", password) is None
 
-    @pytest.mark.integration
     def test_lifecycle(self, both: Database, clock: Clock) -> None:
         users = Users(both)
         revision = both.revisions()[Group.USERS]

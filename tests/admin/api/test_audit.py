@@ -17,6 +17,8 @@ from tests.admin.api.changing_requests import ALIASES, EXAMPLES, SECRET, kafka_w
 from tests.admin.api.conftest import PASSWORD
 from tests.admin.cluster.fakes import COORDINATOR, GATEWAY
 
+pytestmark = pytest.mark.integration
+
 __all__ = ["kafka_writes"]
 
 
@@ -26,7 +28,6 @@ def trail(admin, **query):
     return answer.json()
 
 
-@pytest.mark.integration
 def test_logins_and_changes_are_listed_without_secrets(admin, nobody):
     name = "<b>ann</b>"
     assert admin.post("/users", json={"name": "ann", "password": SECRET, "role": "viewer"}).is_success
@@ -50,7 +51,6 @@ def test_logins_and_changes_are_listed_without_secrets(admin, nobody):
     assert [trail(admin, search=text)["total"] for text in ("TOKENS", "%", "\0")] == [1, 0, 0]
 
 
-@pytest.mark.integration
 def test_every_route_records_its_change_and_makes_none_in_a_dry_run(
     admin, services, cluster, fakes, kafka_writes
 ):
@@ -98,7 +98,6 @@ def test_a_failed_request_is_recorded_only_if_it_may_take_effect(admin, cluster)
     ]
 
 
-@pytest.mark.integration
 def test_concurrent_changes_keep_their_users(log_in, services):
     clients = {role: log_in(role) for role in UserRole}
     with ThreadPoolExecutor(6) as pool:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import time
 
+import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.services import Services
 from identity.unauthorized import Unauthorized
+
+pytestmark = pytest.mark.integration
 
 
 def test_block_and_unblock(admin: TestClient) -> None:

@@ -16,6 +16,8 @@ from contracts.session_event import APPLICATION, NEVER, Subscription
 from contracts.will_record import Will
 from tests.admin.api.cluster import FakeCluster
 
+pytestmark = pytest.mark.integration
+
 STRANGE = "a/ü#+ ?&=%2F\\"
 
 
@@ -128,7 +130,6 @@ def test_clear(admin: TestClient) -> None:
         assert admin.delete("/client", params={"client_id": client_id}).status_code == 404
 
 
-@pytest.mark.integration
 @pytest.mark.usefixtures("some")
 def test_add_change_and_remove_a_subscription(admin: TestClient) -> None:
     for client_id in ("dev-1", "dev-3", "Dev-2"):

@@ -16,6 +16,8 @@ from contracts.kafka_topics import KafkaTopic
 from contracts.state_record import FailingCheck
 from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, SINK, STANDBY, WEBHOOK, FakeParts
 
+pytestmark = pytest.mark.integration
+
 REQUESTS = "tbmq.client.session.event.request"
 ROUTES = [
     "/overview",
@@ -28,7 +30,6 @@ ROUTES = [
 ]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("route", [*ROUTES, "/statistics?counter=publishes", "/statistics/counters"])
 def test_without_kafka_the_error_names_the_setting(admin: TestClient, route: str) -> None:
     answer = admin.get(route)
@@ -37,7 +38,6 @@ def test_without_kafka_the_error_names_the_setting(admin: TestClient, route: str
     assert "TB_KAFKA_SERVERS" in answer.json()["detail"]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("route", ROUTES)
 def test_unreachable_kafka_returns_503(admin: TestClient, fakes: FakeParts, route: str) -> None:
     fakes.states.is_read, fakes.states.trouble, fakes.kafka.is_gone = False, GONE, True
@@ -236,7 +236,6 @@ def test_statistics(admin: TestClient, fakes: FakeParts) -> None:
     assert len(both["series"]) == 4
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("query", "says"),
     [

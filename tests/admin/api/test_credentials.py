@@ -11,13 +11,14 @@ from admin.api.services import Services
 from identity.credentials import BasicCredentials
 from identity.passwords import is_password
 
+pytestmark = pytest.mark.integration
+
 SENSORS = {
     "kind": "basic", "name": "sensors", "username": "sensor", "password": "hunter2",
     "rules": {"publish": ["sensors/${clientid}/.*"], "subscribe": []},
 }  # fmt: skip
 
 
-@pytest.mark.integration
 def test_lifecycle(admin: TestClient, services: Services) -> None:
     made = admin.post("/credentials", json=SENSORS)
     assert made.status_code == 201
@@ -60,7 +61,6 @@ def test_create_each_kind(admin: TestClient, given: dict[str, Any]) -> None:
     }
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("given", "status", "says"),
     [
@@ -129,7 +129,6 @@ def test_an_import_skips_the_named_columns(admin):
     assert answer.json()["added"] == 1
 
 
-@pytest.mark.integration
 def test_an_unreadable_import_names_the_cause(admin):
     for content, status, cause in (
         ("Name\nü".encode("latin-1"), 422, "not UTF-8 at line 2"),

@@ -16,6 +16,8 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import MessageProperties, PublishRecord
 from tests.admin.api.cluster import FakeCluster
 
+pytestmark = pytest.mark.integration
+
 FULL = MessageProperties(
     message_expiry=60, published_at_ms=1 << 41, payload_format=1, content_type="application/json",
     response_topic="r", correlation_data=b"\0\xff", user_properties=(("a", "1"), ("a", "2")),

@@ -13,8 +13,9 @@ from admin.api.services import Services
 from identity.roles import UserRole
 from tests.admin.api.conftest import PASSWORD, LogIn
 
+pytestmark = pytest.mark.integration
 
-@pytest.mark.integration
+
 def test_a_fresh_install_rejects_logins_and_explains_setup(nobody: TestClient) -> None:
     for password in ("", "admin", "sysadmin", "public"):
         answer = nobody.post("/session", json={"name": "admin", "password": password})
@@ -54,7 +55,6 @@ def test_csrf_is_rejected(log_in: LogIn) -> None:
     assert browser.post("/blocked", json=block, headers={CSRF_HEADER: right}).status_code == 201
 
 
-@pytest.mark.integration
 def test_api_token_access_and_revocation(log_in: LogIn, services: Services) -> None:
     browser = log_in(UserRole.OPERATOR)
     token = browser.post("/tokens", json={"name": "script"}).json()["token"]

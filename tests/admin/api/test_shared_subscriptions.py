@@ -10,6 +10,8 @@ from contracts.kafka_topics import KafkaTopic
 from identity.shared_subscriptions import SharedSubscription
 from tests.admin.cluster.fakes import FakeParts
 
+pytestmark = pytest.mark.integration
+
 TOPIC = "tbmq.msg.app.shared.a.slw"
 
 

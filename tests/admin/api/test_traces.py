@@ -13,6 +13,8 @@ from contracts.trace_record import MAX_TRACES
 from tests.admin.cli.test_trace import WAY, step
 from tests.stores.servers import eventually
 
+pytestmark = pytest.mark.integration
+
 
 class FakeTrace:
     numbers = itertools.count()

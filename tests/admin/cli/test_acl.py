@@ -6,6 +6,8 @@ import pytest
 
 from tests.admin.cli.identity_command import Command
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def acl(sluicemq: Command) -> Command:
@@ -29,7 +31,6 @@ def test_list(acl: Command) -> None:
     assert "own" not in acl.works("acl", "list", "b").out
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "answer"),
     [
@@ -63,7 +64,6 @@ def test_an_unverified_user_name_grants_nothing(acl: Command) -> None:
     acl.works("acl check b publish of/u")
 
 
-@pytest.mark.integration
 def test_add_and_remove(acl: Command) -> None:
     assert acl.works("acl add a publish more/.*").err == "a may publish to more/.*\n"
     acl.works("acl add a publish more/.*")
@@ -80,7 +80,6 @@ def test_add_and_remove(acl: Command) -> None:
     assert acl("acl check b subscribe #").status == 1
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
@@ -106,7 +105,6 @@ def test_import(acl: Command) -> None:
     acl.works("acl check b publish yy")
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("row", "status", "said"),
     [
@@ -122,7 +120,6 @@ def test_import_is_all_or_nothing(acl: Command, row: str, status: int, said: str
     assert "first" not in acl.works("acl", "list").out
 
 
-@pytest.mark.integration
 def test_check_says_what_is_withheld(sluicemq: Command) -> None:
     sluicemq.works("credentials add-x509 hub --common-name hub")
     sluicemq.works("acl add hub subscribe (?withhold)")

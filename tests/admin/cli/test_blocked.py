@@ -12,6 +12,8 @@ from identity.database import open_database
 from identity.unauthorized import Unauthorized, UnauthorizedClients
 from tests.admin.cli.identity_command import Command
 
+pytestmark = pytest.mark.integration
+
 
 def blocks(sluicemq: Command) -> list[Block]:
     """The stored blocks."""
@@ -31,7 +33,6 @@ def test_help(sluicemq: Command, words: str) -> None:
     assert "Usage: " in sluicemq.works(*words.split(), "--help").out
 
 
-@pytest.mark.integration
 def test_add_list_remove(sluicemq: Command) -> None:
     sluicemq.works("blocked", "add", "bad", "--reason", "makes noise")
     sluicemq.works(r"blocked add 10\..* --by address --pattern --until 2030-12-31T18:00:00+01:00")
@@ -45,7 +46,6 @@ def test_add_list_remove(sluicemq: Command) -> None:
     assert blocks(sluicemq) == []
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("duration", "seconds"), [("90s", 90), ("30m", 1800), ("12h", 43_200), ("7d", 604_800)]
 )
@@ -58,7 +58,6 @@ def test_a_duration_sets_the_expiry(sluicemq: Command, duration: str, seconds: i
     assert before <= block.expires_at_ms - seconds * 1000 <= after
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
@@ -89,7 +88,6 @@ def test_import(sluicemq: Command) -> None:
     ]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("row", "said"),
     [

@@ -16,6 +16,8 @@ from identity.passwords import is_password
 from identity.stored_credentials import StoredCredentials
 from tests.admin.cli.identity_command import Command
 
+pytestmark = pytest.mark.integration
+
 SECRET = "s3cret-pw"
 
 
@@ -82,7 +84,6 @@ def test_x509_and_scram(sluicemq: Command) -> None:
         assert verifier.stored_key.hex() not in listed
 
 
-@pytest.mark.integration
 def test_change_password(sluicemq: Command) -> None:
     sluicemq.works("credentials add a --client-id c --publish x --password-stdin", stdin="first\n")
     sluicemq.works("credentials password a --password-stdin", stdin=f"{SECRET}\r\n")
@@ -106,7 +107,6 @@ def test_without_password(sluicemq: Command) -> None:
     assert "authentication │ none" in sluicemq.works("credentials", "show", "guests").out
 
 
-@pytest.mark.integration
 def test_unverified_placeholders_get_a_warning(sluicemq: Command) -> None:
     added = sluicemq.works("credentials add a --username u --publish ${clientid}/${username} --no-password")
     assert added.err.count("Warning: these credentials") == 1
@@ -149,7 +149,6 @@ def with_one(sluicemq: Command) -> Command:
     return sluicemq
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
@@ -186,7 +185,6 @@ def test_stdin_without_password(sluicemq: Command, stdin: bytes, said: str) -> N
     assert said in error
 
 
-@pytest.mark.integration
 def test_import(with_one: Command) -> None:
     path = with_one.file(
         "c.csv",
@@ -202,7 +200,6 @@ def test_import(with_one: Command) -> None:
     assert new.rules == Rules(("b", "c"), ())
 
 
-@pytest.mark.integration
 def test_an_invalid_import_is_rejected(with_one: Command) -> None:
     none = with_one.file("none.csv", "name,client_id,password", f"new,d,{SECRET}", "open,e,")
     error = with_one.fails("credentials", "import", none, status=2)
@@ -251,7 +248,6 @@ def test_the_database_is_private_and_errors_hide_its_password(sluicemq: Command,
         assert SECRET not in error
 
 
-@pytest.mark.integration
 def test_disabling_and_limits(sluicemq):
     sluicemq.works("credentials add pump --username pump --no-password")
     sluicemq.works("credentials disable pump")

@@ -15,6 +15,8 @@ from identity.database import open_database
 from identity.passwords import is_password
 from identity.stored_credentials import StoredCredentials
 
+pytestmark = pytest.mark.integration
+
 
 def stored(sluicemq, repository=StoredCredentials):
     with closing(open_database(sluicemq.url)) as database:
@@ -30,7 +32,6 @@ def pump(sluicemq):
     return sluicemq
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "content",
     [
@@ -50,7 +51,6 @@ def test_saved_forms_read_like_a_clean_file(sluicemq, tmp_path, content):
     assert is_password(b"one", one.password_hash)
 
 
-@pytest.mark.integration
 def test_spaces_around_passwords_are_reported(sluicemq):
     file = sluicemq.file("f", "name,username,password", 'a,a," one"', "b,b, two")
     report = sluicemq.works("credentials import", file).out
@@ -69,7 +69,6 @@ def test_missing_columns_keep_stored_values(pump):
     assert is_password(b"new", after.password_hash)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("command", "text", "change"),
     [
@@ -142,7 +141,6 @@ def test_import_mosquitto(sluicemq):
     sluicemq.works("acl check anna publish anna/1")
 
 
-@pytest.mark.integration
 def test_the_export_has_no_formulas_and_round_trips(pump, tmp_path):
     for name in ("=1+1", "'=1", "@a;=b%3B", " -a\r\n\x1b ", "007", 'ü,"x"'):
         pump.works("credentials add-x509", name, "--common-name", name, "--publish", "a", "--publish", name)
