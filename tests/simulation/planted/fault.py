@@ -1,0 +1,104 @@
+"""A planted fault: changes of the product's source text, and the seeds that can reveal them."""
+
+from __future__ import annotations
+
+import inspect
+import itertools
+import pkgutil
+from collections.abc import Sequence, Set
+from dataclasses import dataclass
+from types import CodeType
+
+from bench.chaos.verdict import Guarantee
+from tests.simulation.scenario import scenario_of
+
+_WINDOW = "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES"
+_PAGE = "contracts.link.retained:MAX_PAGE_BYTES"
+_SMALL = 100
+"""Messages. A seed's traffic overflows a queue below this limit."""
+
+
+@dataclass(frozen=True)
+class Edit:
+    """Replaces a piece of one function. It raises if the product no longer has the function or the piece."""
+
+    function: str
+    """As `module:Class.method`."""
+    old: str
+    new: str
+
+    def apply(self):
+        """The function object stays, so the change also reaches whoever has imported or registered it."""
+        self.target.__code__ = self.changed_code()
+
+    def changed_code(self):
+        """The whole module is compiled, because `super()` works only inside its class."""
+        target = self.target
+        lines, _ = inspect.findsource(target)
+        own_lines, first_line = inspect.getsourcelines(target)
+        source = "".join(own_lines)
+        if (count := source.count(self.old)) != 1:
+            raise LookupError(f"{self.function} has {self.old!r} {count} times: adapt the planted fault")
+        before, after = lines[: first_line - 1], lines[first_line - 1 + len(own_lines) :]
+        changed = "".join((*before, source.replace(self.old, self.new), *after))
+        module = compile(changed, target.__code__.co_filename, "exec", dont_inherit=True)
+        return next(code for code in _nested_in(module) if code.co_qualname == target.__qualname__)
+
+    @property
+    def target(self):
+        found = pkgutil.resolve_name(self.function)
+        return found.fget if isinstance(found, property) else found
+
+
+def _nested_in(code):
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield constant
+            yield from _nested_in(constant)
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlantedFault:
+    invariant: str
+    description: str
+    edits: Sequence[Edit]
+    """More than one if several mechanisms do the same job, so that removing a single one changes nothing."""
+    violates: Set[Guarantee]
+    """It counts as found only if one of these is violated."""
+    needs: Sequence[Set[str]] = ()
+    """A seed can find it if it has one of the `traits_of` each set."""
+    seed: int | None
+    """One that has found it, although a later change can make it pass. None marks a hole that is still open."""
+
+    def plant(self):
+        for edit in self.edits:
+            edit.apply()
+
+    def promising_seeds(self):
+        """All that have what it needs, without end."""
+        for seed in itertools.count(1):
+            traits = traits_of(scenario_of(seed))
+            if all(traits & alternatives for alternatives in self.needs):
+                yield seed
+
+
+def traits_of(scenario):
+    """The names of its features and faults, and of what its cluster has."""
+    layout, limits = scenario.layout, scenario.limits
+    cluster = {
+        "edges": layout.edges > 0,
+        "several_coordinators": layout.gateways + layout.coordinators > 1,
+        "several_gateways": layout.gateways > 1,
+        "several_partitions": layout.partitions > 1,
+        "frequent_rollovers": layout.rollover_seconds < 10,
+        "rare_rollovers": layout.rollover_seconds >= 10,
+        "small_window": limits.in_flight < _SMALL and _WINDOW in scenario.tiny,
+        "spreading_shares": layout.settings["share_strategy"] in ("round_robin", "random"),
+        "no_faults": not scenario.faults,
+        "small_pages": _PAGE in scenario.tiny,
+        "several_faults": len(scenario.faults) > 1,
+        "small_store": limits.stored < _SMALL,
+        "small_queues": limits.queued < _SMALL,
+    }
+    present = (name for name, is_present in cluster.items() if is_present)
+    return {*scenario.features, *scenario.faults, *scenario.background, *present}

@@ -1,0 +1,133 @@
+"""Faults in retained messages."""
+
+from bench.chaos.verdict import Guarantee
+from tests.simulation.planted.fault import Edit, PlantedFault
+
+FAULTS = {
+    "no-retained-barrier": PlantedFault(
+        invariant="I9",
+        description="`LogBarrier` does not wait for the retained log, so a SUBSCRIBE reads an outdated value.",
+        edits=[
+            Edit(
+                "kafkaio.barrier:LogBarrier._answered",
+                "in ends.items()}",
+                'in ends.items() if "retained" not in _}',
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"value_bursts"}, {"uneven_readers"}, {"several_gateways"}],
+        seed=None,
+    ),
+    "stale-view": PlantedFault(
+        invariant="I9",
+        description="`RetainedView` keeps the older of two values.",
+        edits=[
+            Edit(
+                "contracts.retained_view:RetainedView.take",
+                "known.offset > record.offset",
+                "known.offset < record.offset",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"retained"}],
+        seed=18,
+    ),
+    "unnoticed-race": PlantedFault(
+        invariant="I9",
+        description="`RecentSubscriptions` reports no publish that has raced with a SUBSCRIBE.",
+        edits=[
+            Edit(
+                "coordinator.retained.recent_subscriptions:RecentSubscriptions.check",
+                "if highest < end:",
+                "if True:",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"racing_values"}, {"several_gateways"}, {"no_faults"}],
+        seed=395,
+    ),
+    "no-catch-up": PlantedFault(
+        invariant="I9",
+        description="`CatchUp` does not read again after a publish has raced with a SUBSCRIBE.",
+        edits=[
+            Edit(
+                "edge.gateway.subscriptions.retained.catch_up:CatchUp._catch_up",
+                "self._read_again(watch)",
+                "pass",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"racing_values"}, {"several_gateways"}, {"no_faults"}],
+        seed=395,
+    ),
+    "unordered-copies": PlantedFault(
+        invariant="I9",
+        description="`LiveOrder` sends each copy at once, whatever the downlink has delivered or still brings.",
+        edits=[
+            Edit(
+                "edge.gateway.subscriptions.retained.order:LiveOrder.decide",
+                "must_follow_downlink = kind is not Kind.NEW",
+                "return Decision.SEND",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"value_bursts"}, {"kill_router", "replace_router"}],
+        seed=133,
+    ),
+    "no-last-sent": PlantedFault(
+        invariant="I9",
+        description="`LastSent` lets an older value follow a newer one in a persistent session's log.",
+        edits=[
+            Edit(
+                "edge.gateway.matching.last_sent:LastSent.is_behind",
+                "if is_copy(message.source_partition):",
+                "if True:\n            return False\n        if False:",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"value_bursts"}],
+        seed=13,
+    ),
+    "copy-ahead-of-router": PlantedFault(
+        invariant="I9",
+        description="Fixed in 0.5.0: subscribing again delivers a value ahead of older messages (`OrderedCopies`).",
+        edits=[
+            Edit(
+                "coordinator.retained.ordered_copies:OrderedCopies.add",
+                "barrier.has_passed(log, retained.partition, retained.offset)",
+                "barrier and log",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"value_bursts"}, {"kill_router", "replace_router"}],
+        seed=3,
+    ),
+    "no-routed-barrier": PlantedFault(
+        invariant="I9",
+        description="`RoutedBarrier` does not wait for the router, so a copy overtakes older live messages.",
+        edits=[
+            Edit(
+                "coordinator.retained.routed_barrier:RoutedBarrier._prove",
+                "self._markers.routed_to(logs, _MARKER_SECONDS)",
+                "{}",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"value_bursts"}, {"kill_router", "replace_router"}],
+        seed=3,
+    ),
+    "live-before-retained": PlantedFault(
+        invariant="I19",
+        description="`HeldMessages` lets a live message pass the retained one of a new subscription.",
+        edits=[
+            Edit(
+                "edge.gateway.connections.held_messages:HeldMessages.hold",
+                "if not awaited and not self._queue:",
+                "if True:",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"value_bursts"}, {"small_pages"}],
+        seed=3,
+    ),
+}

@@ -1,0 +1,37 @@
+"""Seeds find each fault that is planted in the product."""
+
+import itertools
+
+import pytest
+
+from tests.simulation.planted import PLANTED
+
+INVARIANTS = {*(f"I{number}" for number in range(1, 10)), "I15", "I19", "I23"}
+MOST_SEEDS = 60
+"""Several times what any fault has needed."""
+
+
+def test_every_invariant_has_a_planted_fault():
+    assert {fault.invariant for fault in PLANTED.values()} == INVARIANTS
+
+
+def test_every_fault_still_changes_the_product():
+    for name, fault in PLANTED.items():
+        for edit in fault.edits:
+            assert edit.changed_code() != edit.target.__code__, name
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1_800)
+@pytest.mark.parametrize("name", PLANTED)
+def test_a_seed_finds_it(name, simulate):
+    fault = PLANTED[name]
+    if fault.seed is None:
+        pytest.xfail(f"No seed finds it yet. {fault.description}")
+
+    def finds(seed):
+        is_violated = not fault.violates.isdisjoint(simulate(seed, name)["violated"])
+        return is_violated and not simulate(seed)["is_new_failure"]
+
+    seeds = itertools.chain([fault.seed], itertools.islice(fault.promising_seeds(), MOST_SEEDS))
+    assert any(map(finds, seeds)), f"Add what the seeds lack to notice this: {fault.description}"
