@@ -1,4 +1,4 @@
-"""Long queues, missing topics and a failing store, which the simulation leaves out."""
+"""Long queues, missing topics and a failing store, which seeds leave out."""
 
 from contextlib import closing
 from unittest.mock import Mock
@@ -13,7 +13,7 @@ from kafkaio.topic_cache import MISSING
 from sluicemq.formats.errors import RecordError
 from stores import Limits, open_store
 from stores.errors import StoreUnavailableError
-from tests.coordinator.sessions.returns.test_simulation import GROUP, Connection, Members, without_kafka  # noqa: F401
+from tests.coordinator.sessions.returns.members import GROUP, Connection, Members, without_kafka  # noqa: F401
 from tests.coordinator.shares.simulation import TOPICS
 from tests.coordinator.shares.test_dispatch import message
 
@@ -22,8 +22,7 @@ both_kinds = pytest.mark.parametrize("kind", [DEVICE, APPLICATION])
 
 def busy_member(kind, count=10, *, has_own=False, store=None):
     """A world, and the connection of its only member, with two of `count` QoS 2 jobs in flight."""
-    world = Members(0, kind, has_faults=False, store=store)
-    world.steps = {}
+    world = Members(kind, store)
     topic = TOPICS.persisted if kind == DEVICE else TOPICS.application("stays")
     for number in range(count):
         world.write([(topic, b"%d" % number, b"stays", message(2, f"1000001:{number}", GROUP), None)])
