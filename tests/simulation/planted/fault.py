@@ -9,7 +9,9 @@ from collections.abc import Sequence, Set
 from dataclasses import dataclass
 from types import CodeType
 
+from bench.chaos.plan import SubscriberPlan
 from bench.chaos.verdict import Guarantee
+from sluicemq.formats.topics import parse_share
 from tests.simulation.scenario import scenario_of
 
 _WINDOW = "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES"
@@ -97,8 +99,14 @@ def traits_of(scenario):
         "no_faults": not scenario.faults,
         "small_pages": _PAGE in scenario.tiny,
         "several_faults": len(scenario.faults) > 1,
+        "slow_leaving_member": any(map(_is_slow_leaving_member, scenario.plans)),
         "small_store": limits.stored < _SMALL,
         "small_queues": limits.queued < _SMALL,
     }
     present = (name for name, is_present in cluster.items() if is_present)
     return {*scenario.features, *scenario.faults, *scenario.background, *present}
+
+
+def _is_slow_leaving_member(plan):
+    is_member = isinstance(plan, SubscriberPlan) and parse_share(plan.filter) is not None
+    return is_member and bool(plan.changes) and (plan.pause or 0) >= 0.5

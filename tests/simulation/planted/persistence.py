@@ -71,7 +71,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_LOSS},
         needs=[{"backlogs"}, {"small_window"}, {"restart_gateway"}, {"several_faults"}],
-        seed=None,
+        seed=4283,
     ),
     "acknowledged-when-sent": PlantedFault(
         invariant="I6",

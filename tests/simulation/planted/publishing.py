@@ -76,7 +76,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS, Guarantee.BYSTANDERS},
         needs=[{"replace_router"}, {"rare_rollovers"}],
-        seed=None,
+        seed=180,
     ),
     "no-deduplication": PlantedFault(
         invariant="I4",

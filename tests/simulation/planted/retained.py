@@ -6,17 +6,23 @@ from tests.simulation.planted.fault import Edit, PlantedFault
 FAULTS = {
     "no-retained-barrier": PlantedFault(
         invariant="I9",
-        description="`LogBarrier` does not wait for the retained log, so a SUBSCRIBE reads an outdated value.",
+        description="`LogBarrier` does not wait for the retained log, so a SUBSCRIBE reads an outdated value. "
+        "`RecentSubscriptions` would bring the newer one afterwards, so that is removed too.",
         edits=[
             Edit(
                 "kafkaio.barrier:LogBarrier._answered",
                 "in ends.items()}",
                 'in ends.items() if "retained" not in _}',
-            )
+            ),
+            Edit(
+                "coordinator.retained.recent_subscriptions:RecentSubscriptions.check",
+                "if highest < end:",
+                "if True:",
+            ),
         ],
         violates={Guarantee.RETAINED},
-        needs=[{"value_bursts"}, {"uneven_readers"}, {"several_gateways"}],
-        seed=None,
+        needs=[{"racing_values"}, {"several_gateways"}, {"no_faults"}],
+        seed=395,
     ),
     "stale-view": PlantedFault(
         invariant="I9",
@@ -30,7 +36,7 @@ FAULTS = {
         ],
         violates={Guarantee.RETAINED},
         needs=[{"retained"}],
-        seed=18,
+        seed=3,
     ),
     "unnoticed-race": PlantedFault(
         invariant="I9",

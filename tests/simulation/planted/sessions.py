@@ -63,8 +63,8 @@ FAULTS = {
     ),
     "unfenced-gateway": PlantedFault(
         invariant="I5",
-        description="With neither `StallWatchdog` nor the fence of `Loss`, a lost gateway keeps its producer and "
-        "commits QoS 2 again.",
+        description="Without the fence of `Loss`, a lost gateway keeps its producer and commits QoS 2 again. "
+        "`StallWatchdog` and the owner's notice of the loss usually come first, so they are removed too.",
         edits=[
             Edit("telemetry.stall_watchdog:StallWatchdog.check", "> self._limit:", "> math.inf:"),
             Edit(
@@ -72,6 +72,7 @@ FAULTS = {
                 "fencing_producer(self._kafka, node_transactional_id(self._topics, node))",
                 "pass",
             ),
+            Edit("edge.gateway.sessions.clients:Clients.disconnect_wanted", "|= wanted.is_lost", "|= False"),
         ],
         violates={Guarantee.NO_DUPLICATES},
         needs=[
@@ -79,7 +80,7 @@ FAULTS = {
             {"several_gateways"},
             {"alternating_qos", "hasty_clients", "devices", "applications"},
         ],
-        seed=None,
+        seed=175,
     ),
     "will-after-disconnect": PlantedFault(
         invariant="I8",
@@ -93,7 +94,7 @@ FAULTS = {
         ],
         violates={Guarantee.WILLS},
         needs=[{"wills"}],
-        seed=20,
+        seed=43,
     ),
     "unstored-wills": PlantedFault(
         invariant="I8",
@@ -137,15 +138,21 @@ FAULTS = {
     ),
     "unnoticed-loss": PlantedFault(
         invariant="I8",
-        description="`AbsenceTracker` finds no node lost, so a killed node keeps its sessions and their wills.",
+        description="`AbsenceTracker` finds no node lost, and a restarted node does not end its predecessor's "
+        "connections either. So their sessions and wills stay.",
         edits=[
             Edit(
                 "coordinator.sessions.membership:AbsenceTracker.judge", "if one not in members}", "if False}"
-            )
+            ),
+            Edit(
+                "edge.gateway.sessions.clients:Clients.disconnect_wanted",
+                "self._events.send(wanted.client_id, ended)",
+                "pass",
+            ),
         ],
         violates={Guarantee.WILLS, Guarantee.SESSIONS},
         needs=[{"wills"}, {"kill_gateway"}, {"several_gateways"}],
-        seed=None,
+        seed=20,
     ),
     "lease-ignored": PlantedFault(
         invariant="I8",

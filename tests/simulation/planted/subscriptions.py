@@ -48,21 +48,28 @@ FAULTS = {
     ),
     "unchecked-return": PlantedFault(
         invariant="I2",
-        description="Fixed in 0.4.0: a session misses QoS 0 after it has abandoned a CONNECT at another node.",
+        description="Fixed in 0.4.0: a session misses QoS 0 after it has abandoned a CONNECT at another node. That "
+        "connection writes no routes, and the next one there compares none.",
         edits=[
             Edit(
                 "edge.gateway.subscriptions.node_subscriptions:NodeSubscriptions._compare",
                 "if key not in differing:",
                 "if True:",
-            )
+            ),
+            Edit(
+                "edge.gateway.subscriptions.node_subscriptions:NodeSubscriptions._rewrite",
+                "self._writer.put(",
+                "connection.core.is_draining or self._writer.put(",
+            ),
         ],
         violates={Guarantee.SUBSCRIPTIONS, Guarantee.NO_LOSS},
         needs=[{"racing_changes"}, {"no_faults"}, {"frequent_rollovers"}],
-        seed=None,
+        seed=33,
     ),
     "no-pending-records": PlantedFault(
         invariant="I2",
-        description="`PendingRecords` waits for nothing, so a CONNACK or a connection's end precedes its records.",
+        description="`PendingRecords` waits for nothing, so a CONNACK or a connection's end precedes its records. "
+        "Only one broker is modelled, so the node's later records cannot overtake them.",
         edits=[
             Edit(
                 "edge.gateway.connections.pending_records:PendingRecords.when_none",
@@ -125,8 +132,8 @@ FAULTS = {
             Edit("coordinator.sessions.returns.state:ShareReturns._take_stored", "portion.returned,", "[],")
         ],
         violates={Guarantee.NO_LOSS},
-        needs=[{"application_shares", "device_shares"}, {"spreading_shares"}, {"no_faults"}],
-        seed=None,
+        needs=[{"slow_leaving_member"}, {"spreading_shares"}],
+        seed=304,
     ),
     "ended-member-keeps": PlantedFault(
         invariant="I19",
