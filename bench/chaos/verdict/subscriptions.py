@@ -113,7 +113,7 @@ def share_groups(history: History) -> dict[str, list[Session]]:
     If a client has a single group and is alone in it, that is left out, so the stricter rules of an ordinary
     subscription apply to it.
     """
-    groups, of_several = defaultdict(list), set()
+    groups, of_several = defaultdict(list), set[str]()
     for session in history.sessions:
         if not session.changes or not parse_share(session.changes[0].filter):
             continue
