@@ -22,7 +22,6 @@ from tests import jvm_names
 from tests.conformance.collection import ALL_TESTS
 from tests.cpu_times import CpuTimes
 from tests.kafkaio.mock_cluster import MockCluster
-from tests.live.venues import VENUE_MARKS
 from tests.roles import edge_count, placements_of
 from tests.seeds import FULL_EXAMPLES
 from tests.sharing import (
@@ -35,6 +34,7 @@ from tests.sharing import (
 )
 from tests.stacks import disposable_stack
 from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
+from tests.venues import VENUE_MARKS, runs_here
 from tools.browser import chromium, running_chromium
 
 # No deadlines: they would measure the machine's load. Every run tries the same examples, unless
@@ -154,7 +154,7 @@ def _without_leftover_clients():
 
 def pytest_addoption(parser):
     parser.addoption("--all-roles", action="store_true", help="run live tests on every pair of gateway roles")
-    parser.addoption("--real-stack", action="store_true", help="run simulated live tests on a real stack")
+    parser.addoption("--real-stack", action="store_true", help="run simulated tests on a real stack")
     parser.addoption("--suite", action="append", choices=SUITES, help="run only this suite; repeatable")
     parser.addoption("--cpu-times", type=int, metavar="N", help="list the N tests that take the most CPU")
     parser.addoption(
@@ -187,11 +187,12 @@ def pytest_ignore_collect(collection_path, config):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """Select the suites, and put the slowest groups first."""
+    """Select the suites, leave out what runs elsewhere, and put the slowest groups first."""
     config.stash[ALL_TESTS] = list(items)
     suites = config.getoption("--suite") or set(SUITES) - {HOSTS}
-    config.hook.pytest_deselected(items=[item for item in items if suite_of(item) not in suites])
-    items[:] = [item for item in items if suite_of(item) in suites]
+    left_out = {item: None for item in items if suite_of(item) not in suites or not runs_here(item)}
+    config.hook.pytest_deselected(items=list(left_out))
+    items[:] = [item for item in items if item not in left_out]
     if config.getoption("--reruns", None):  # It applies only to system tests.
         for item in items:
             if suite_of(item) != "system":

@@ -1,7 +1,7 @@
 """Which gateway roles a live test runs against.
 
 The fixtures `gw1` and `gw2` are two nodes of the shared stack: an edge and a combined gateway. The simulation runs
-both placements (tests/live/venues.py). On a real stack, the placement alternates from one test of a module to the
+both placements (tests/venues.py). On a real stack, the placement alternates from one test of a module to the
 next, and `make test-long` runs the opposite one of a test that is `only_real`. `@pytest.mark.roles(...)` names the
 placements of such a test instead. `--all-roles` runs every test in every placement.
 """
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.live.venues import runs_simulated
+from tests.venues import runs_simulated
 
 PLACEMENTS = {
     "edge+combined": ("edge1", "gw2"),

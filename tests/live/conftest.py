@@ -12,18 +12,11 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from tests.live.consoles import administered
 from tests.live.peers import Peer
-from tests.live.venues import IS_SIMULATED, is_live, runs_here
 from tests.roles import PLACEMENTS
+from tests.venues import IS_SIMULATED
 
 Connecting = Callable[..., Awaitable[Peer]]
 """As `Peer.connect`."""
-
-
-def pytest_collection_modifyitems(config, items):
-    """Leave out the live tests that run elsewhere."""
-    elsewhere = {item: None for item in items if is_live(item) and not runs_here(item)}
-    config.hook.pytest_deselected(items=list(elsewhere))
-    items[:] = [item for item in items if item not in elsewhere]
 
 
 def pytest_report_collectionfinish(config):

@@ -16,7 +16,7 @@ TINY = {
     "coordinator.forwarding.recent_records:MAX_BYTES": (1, 10_000),
     "coordinator.forwarding.stream:FRAGMENT_BYTES": (200,),
     "coordinator.forwarding.stream:PAGE_BYTES": (1_500,),
-    "coordinator.intake.reader:_BATCH": (2, 10),
+    "coordinator.intake.reader:_BATCH": (8, 20),  # With less for each transaction, an edge's records pile up.
     "coordinator.publishing.fenced_writer:_BATCH": (1, 3),
     "coordinator.publishing.route_pruner:_PRUNED_AT_ONCE": (1,),
     "coordinator.retained.cursor:_AT_ONCE": (1,),
@@ -32,13 +32,18 @@ TINY = {
     "sinks.persisted.folding:STEP_RECORDS": (4, 15),
     "stores.port:PAGE_BYTES": (1_500, 6_000),
 }
+_POLLED = "kafkaio.ranges:_BATCH"
 _PACKAGES = ("contracts", "coordinator", "edge.gateway", "kafkaio", "sinks", "stores")
 
 
 def choose(random):
     """None, some or nearly all of them."""
     share = random.choice((0.0, 0.3, 0.3, 0.8))
-    return {name: random.choice(sizes) for name, sizes in TINY.items() if random.random() < share}
+    chosen = {name: random.choice(sizes) for name, sizes in TINY.items() if random.random() < share}
+    # A scan of the log is never shorter than one poll. Otherwise each would pay for hundreds of unused records.
+    if any(name.startswith("coordinator.forwarding.ranges:") for name in chosen):
+        chosen[_POLLED] = TINY[_POLLED][0]
+    return chosen
 
 
 def apply(limits):

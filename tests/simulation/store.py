@@ -56,7 +56,8 @@ class RemoteStore(stores.sql.SqlStore):
     """A call never waits in its middle, so all stores can share one connection."""
 
     def close(self):
-        """The database lives in that connection."""
+        if self._shown_url != URL:  # That database lives in its connection.
+            super().close()
 
 
 LocalStore = stores.sql.SqlStore
@@ -70,8 +71,11 @@ def inspect():
 
 
 def install():
-    """Every SQL store URL leads to this database from now on."""
+    """`URL` leads to this database from now on. Other URLs stay real."""
     server.engine = sql_engine.sqlite(make_url("sqlite://"), "OFF", poolclass=StaticPool)
     METADATA.create_all(server.engine)
-    sql_engine.create = lambda *_: server.engine.execution_options()
+    create = sql_engine.create
+    sql_engine.create = lambda url, *more: (
+        server.engine.execution_options() if url == URL else create(url, *more)
+    )
     stores.sql.SqlStore = RemoteStore

@@ -21,7 +21,7 @@ from tests.coordinator.publishing.test_batch_publisher import search
 from tests.live.peers import Peer, eventually
 from tests.nodes import Cluster, Starting
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 PARTITIONS = 3
 

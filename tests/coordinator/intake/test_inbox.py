@@ -12,7 +12,7 @@ from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.live.peers import TIMEOUT, Peer, eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 INVALID = [
     (None, "no key", {}),
@@ -49,6 +49,7 @@ async def processed(node, count):
     await eventually(lambda: node.counters.inbox_records >= count, "the inbox is read")
 
 
+@pytest.mark.also_real
 async def test_records_get_routes_and_retain_and_invalid_ones_are_skipped(cluster, start):
     gateway, address = await start("gw1")
     client = await Peer.connect(address)

@@ -27,7 +27,7 @@ from telemetry.counters import Counters
 from tests.live.peers import eventually
 from tests.nodes import PARTITIONS, Cluster
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 TIMEOUT = 120.0
 

@@ -23,7 +23,7 @@ from edge.mqtt.protocol import ProtocolVersion
 if TYPE_CHECKING:
     from tests.nodes import Cluster, Starting
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.integration, pytest.mark.simulated, pytest.mark.timeout(400)]
 
 T = TypeVar("T")
 TIMEOUT = 120.0

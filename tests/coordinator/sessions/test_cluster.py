@@ -34,7 +34,7 @@ from sluicemq.kafka.timeouts import round_trip
 from tests.live.peers import eventually
 from tests.nodes import Cluster, SharedGateways, Starting
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 in_both_roles = pytest.mark.parametrize("two", ["combined", "edge"], indirect=True)
@@ -377,6 +377,7 @@ async def test_the_last_gateways_publish_their_wills_before_they_stop(
 
 
 @pytest.mark.long
+@pytest.mark.only_real("a relay to Kafka")
 async def test_the_last_gateway_publishes_its_wills_on_a_slow_kafka(start, cluster, unique):
     topic, watch = unique("slow"), Watch(cluster)
     names = [f"{topic}-{number}" for number in range(1_200)]

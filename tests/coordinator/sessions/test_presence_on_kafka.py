@@ -24,7 +24,7 @@ from sluicemq.formats.system_topics import PRESENCE
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 
 def published(cluster, client_id):
@@ -41,6 +41,7 @@ def reasons(cluster, client_id):
     return [json.loads(one.payload)["reason"] for one in published(cluster, client_id)]
 
 
+@pytest.mark.also_real
 async def test_postponed_messages_survive_their_owner_and_a_stopping_gateway_reports_its_clients(
     start, cluster, monkeypatch
 ):

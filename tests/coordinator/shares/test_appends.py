@@ -18,7 +18,7 @@ from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.coordinator.shares.test_dispatcher import Members, Router
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
 
 @pytest.fixture

@@ -22,7 +22,7 @@ from tests.edge.mqtt.test_reading import read_all
 from tests.live.raw import Raw, raw_connection
 from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
 GROUP = "$share/g/t"
 _numbers = itertools.count()

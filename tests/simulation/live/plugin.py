@@ -11,13 +11,13 @@ import pytest
 
 import admin.stack.embedded
 import admin.stack.kafka
-from tests.live.venues import IS_SIMULATED
 from tests.simulation.cluster import KAFKA
 from tests.simulation.installation import number_instances
 from tests.simulation.live import blocking_sockets
 from tests.simulation.live.stack import simulated_stack
 from tests.simulation.machine import system
 from tests.simulation.machine.scheduler import scheduler
+from tests.venues import IS_SIMULATED
 
 
 @contextmanager

@@ -8,6 +8,8 @@ import sys
 
 import pytest
 
+from tests.venues import modules_with_simulated_tests
+
 MAIN_FEATURES = (
     "tests/live/test_delayed.py::test_delayed_messages_arrive_when_due_with_their_properties",
     "tests/live/test_persistent_sessions.py::test_qos_flows_resume_after_a_lost_connection",
@@ -51,9 +53,10 @@ def test_the_model_keeps_the_contract_and_the_main_features_work(pytestconfig):
 
 
 @pytest.mark.integration
-@pytest.mark.timeout(1_200)  # about 600 cases, on a machine that also runs a stack
+@pytest.mark.timeout(1_200)  # about 700 cases, on a machine that also runs a stack
 def test_every_live_test_passes_on_the_simulation_or_runs_on_a_real_stack(pytestconfig):
     root = pytestconfig.rootpath
-    simulated = passed_on_the_simulation(root, "tests/live")
+    modules = modules_with_simulated_tests(root)
+    simulated = passed_on_the_simulation(root, *modules)
     assert simulated
-    assert collected(root, "tests/live", "--real-stack") == simulated | collected(root, "tests/live")
+    assert collected(root, *modules, "--real-stack") == simulated | collected(root, *modules)

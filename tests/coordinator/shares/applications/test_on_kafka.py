@@ -27,7 +27,7 @@ from tests.new_topics import await_empty, await_leaders
 if TYPE_CHECKING:
     from tests.nodes import Cluster, Starting
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
 FILTER = "t/+"
 GROUP = f"$share/g/{FILTER}"
@@ -151,6 +151,7 @@ def expiring(version: int) -> Properties:
 @pytest.mark.usefixtures("entity")
 @pytest.mark.parametrize(("published", "granted"), [(1, 1), (0, 1), (1, 0)])
 @pytest.mark.long_repeats
+@pytest.mark.only_real("it describes a consumer group")
 async def test_each_message_goes_to_one_member(
     cluster: Cluster, two: Any, unique: Callable[[str], str], published: int, granted: int
 ) -> None:
@@ -213,6 +214,7 @@ async def test_messages_wait_while_no_member_is_connected(
 @pytest.mark.long_repeats
 @pytest.mark.usefixtures("entity")
 @pytest.mark.parametrize("has_member", [True, False])
+@pytest.mark.only_real("it deletes a consumer group")
 async def test_a_group_whose_offsets_expired_keeps_its_backlog_while_it_has_a_member(
     cluster, start, unique, monkeypatch, has_member
 ):
@@ -250,6 +252,7 @@ async def test_a_group_has_its_strategy(
 
 @pytest.mark.long
 @pytest.mark.usefixtures("entity")
+@pytest.mark.only_real("it describes a consumer group")
 async def test_a_member_that_unsubscribes_gets_no_more(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
 ) -> None:

@@ -38,7 +38,7 @@ from tests.nodes import Starting
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 ANN: dict[str, Any] = {"user_name": "ann", "password": b"right"}
 RULES = Rules(publish=("up/${username}/.*",), subscribe=("down/.*",))
@@ -88,6 +88,7 @@ async def answer(address: MqttAddress, version: ProtocolVersion, **fields: Any) 
         return connack[3]
 
 
+@pytest.mark.also_real
 async def test_clients_are_authenticated_and_authorized(
     start: Starting, url: str, database: Database
 ) -> None:

@@ -11,7 +11,7 @@ from kafkaio.reader import LogReader
 from tests.live.peers import Peer
 from tests.nodes import Cluster, Starting
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 
 async def test_a_late_downlink_assignment_skips_nothing(

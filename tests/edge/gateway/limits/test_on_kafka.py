@@ -21,7 +21,7 @@ from tests.coordinator.sessions.test_cluster import join, present
 if TYPE_CHECKING:
     from tests.nodes import Starting
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 _TIMEOUT = 90  # seconds; it normally takes tens of milliseconds

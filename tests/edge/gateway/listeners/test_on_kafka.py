@@ -35,7 +35,7 @@ from tests.live.raw import Raw, raw_connection
 if TYPE_CHECKING:
     from tests.nodes import Starting
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 V5 = ProtocolVersion.V5
 TEXT = Properties(payload_format_indicator=1)

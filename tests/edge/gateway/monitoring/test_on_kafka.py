@@ -12,7 +12,7 @@ from telemetry.node.collector import GAUGES
 from tests.edge.gateway.link.test_on_kafka import published
 from tests.live.peers import Peer, eventually
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
 
 async def test_status_trace_and_system_topics(cluster, start):

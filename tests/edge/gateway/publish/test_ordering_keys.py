@@ -14,7 +14,7 @@ from kafkaio.transactions import fencing_producer, transaction
 from tests.coordinator.publishing.test_batch_publisher import batch_publisher, begun_exchanges, records
 from tests.live.peers import V3_1_1, Peer, eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 PARTITIONER = TopicPartitioner(DEFAULT_RULES, 3)
 BIRTH, DATA, COMMAND, DEATH = TOPICS = [

@@ -14,7 +14,7 @@ from kafkaio.ranges import RangeReader
 from tests.live.peers import V3_1_1, V5, Peer, eventually
 from tests.nodes import Cluster, Starting
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 RULES = '[{"filter": "to/${clientid}", "qos": 1, "retain_handling": 1}, {"filter": "user/${username}/#", "qos": 2}]'
 

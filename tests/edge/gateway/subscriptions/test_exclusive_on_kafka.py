@@ -14,7 +14,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from tests.live.peers import V3_1_1, V5, Peer, within
 from tests.nodes import Starting
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 PERSISTENT = Properties(session_expiry_interval=600)
 TAKEN = ReasonCode.QUOTA_EXCEEDED

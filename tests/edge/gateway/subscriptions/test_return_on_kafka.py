@@ -21,7 +21,7 @@ from tests.edge.gateway.subscriptions.test_auto_subscribe_on_kafka import Subscr
 from tests.live.peers import V5, Peer, eventually, within
 from tests.nodes import Cluster, Starting
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 PERSISTENT = Properties(session_expiry_interval=600)
 

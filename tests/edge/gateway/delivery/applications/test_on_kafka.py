@@ -29,7 +29,7 @@ from tests.live.peers import eventually
 from tests.live.raw import Raw, raw_connection
 from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
 TOPIC = "a"
 SOURCES = defaultdict(itertools.count(1_000_000, 1_000_000).__next__)

@@ -9,7 +9,7 @@ from tests.live.raw import raw_connection
 from tests.live.test_initial_messages import publish_many, request, topics_before
 from tests.live.test_pipelining import encode
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 RULES = '[{"filter": "to/${clientid}/#"}]'
 

@@ -7,7 +7,7 @@ import pytest
 from coordinator.retained.service import RetainedService
 from tests.live.peers import Peer
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 
 async def test_a_subscription_waits_for_the_load(start, monkeypatch):

@@ -8,7 +8,7 @@ from edge.gateway.subscriptions.retained import reading
 from edge.mqtt.protocol import ProtocolVersion
 from tests.live.peers import Peer
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 
 async def test_a_read_continues_at_another_coordinator(start, monkeypatch):
