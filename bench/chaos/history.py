@@ -235,6 +235,8 @@ class Failure:
     component: str
     began_at: float
     ended_at: float = NEVER
+    follows_outage: bool = False
+    """Whether a node has only been late in finding Kafka again. Then only a takeover may end its sessions (I8)."""
 
     @property
     def over_at(self) -> float:

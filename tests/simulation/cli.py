@@ -35,7 +35,7 @@ def _parser():
         "--log", type=Path, metavar="FILE", help="write all events, logs and records of one seed"
     )
     parser.add_argument(
-        "--plant", choices=PLANTED, metavar="FAULT", help="break the product as planted.py says"
+        "--plant", choices=PLANTED, metavar="FAULT", help="break the product in this way; see planted/"
     )
     parser.add_argument(
         "--unreached", type=Path, metavar="FILE", help="list the nodes' lines that no seed ran"

@@ -13,6 +13,7 @@ from typing import Any
 
 from admin.node import server
 from admin.stack.gateway import MqttAddress
+from contracts.consumer_groups import intake_group
 from contracts.kafka_topics import KafkaTopics
 from contracts.record_format import Sharing
 from coordinator.config import CoordinatorConfig
@@ -23,6 +24,7 @@ from kafkaio.topics import create_topics
 from telemetry.node import status_reporter
 from telemetry.node.observed import Observed
 from tests.simulation import store
+from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.event_loop import EventLoop
 from tests.simulation.machine.scheduler import Process, Waiters, scheduler
 from tests.simulation.machine.sockets import HOST
@@ -121,6 +123,13 @@ class Cluster:
         component = self.components[name]
         if not self._changed.wait_for(lambda: component.is_ready, seconds):
             raise TimeoutError(f"{name} is not ready after {seconds:g} s. {' '.join(self.crashes[:1])}")
+
+    def has_started(self):
+        """Whether all is ready, and each coordinator has loaded its logs. Until then, an outage of Kafka ends it."""
+        members = broker.groups[intake_group(self.topics.prefix)].members.values()
+        nodes = {member.client_id.partition(":")[0] for member in members}  # It joins that group last.
+        is_ready = all(component.is_ready for component in self.components.values())
+        return is_ready and nodes.issuperset((*self.gateways, *self.coordinators))
 
     def run_router(self, kafka, ready):
         Router(kafka, self.layout.rollover_seconds).run(ready)

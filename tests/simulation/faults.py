@@ -26,6 +26,9 @@ _UNTIL_LOST = ((11.0, 16.0),)
 _LATE_READER = 0.3
 _UNEVEN = (0.0, 0.0, 0.01, 0.04)
 """Seconds each way. They are more than a write takes, and less than any fault."""
+_NOTICED = 6.0
+"""Seconds of an outage of Kafka after which every coordinator knows of it."""
+_SLOW_LEADER = (0.0, 0.05, 0.2)
 _IN_USE = 2.0
 """A Kafka client that has made a request within so many seconds is worth slowing down."""
 
@@ -84,10 +87,10 @@ class Stage:
         failure = Failure(role, name, timeline.now())
         (history.stalls if only_delays else history.failures).append(failure)
         timeline.announce(f"FAULT {name} {how}")
-        yield
+        yield failure
         timeline.announce(f"FAULT {name} is left alone again")
         async with self.context.expecting(f"the cluster to recover from the fault of {name}"):
-            await until(lambda: all(component.is_ready for component in self.cluster.components.values()))
+            await until(self.cluster.has_started)
             await self._new_delivery()
         failure.ended_at = timeline.now()
         timeline.announce(f"FAULT {name} is over")
@@ -244,12 +247,21 @@ async def slow_kafka_client(stage):
 @fault(weight=2.0)
 async def kafka_outage(stage):
     is_crash = stage.random.random() < 0.5
-    async with stage.failing(KAFKA, "kafka", "is down" if is_crash else "is frozen"):
+    async with stage.failing(KAFKA, "kafka", "is down" if is_crash else "is frozen") as outage:
         broker.is_down, broker.is_frozen = is_crash, not is_crash
         await stage.hold()
-        broker.recover()
-        if not is_crash:  # Group sessions may have expired, and one node rejoins later than the others.
-            await _recover_unevenly(stage, stage.node(GATEWAY))
+        late = stage.node(GATEWAY)
+        if stage.context.timeline.now() - outage.began_at < _NOTICED:
+            broker.recover()
+        else:  # Each node finds Kafka again at its own next attempt, and one may first wait for a timeout.
+            lateness = Failure(GATEWAY, late, outage.began_at, follows_outage=True)
+            stage.context.history.failures.append(lateness)
+            async with _cut_off(stage, late):
+                broker.recover()
+                await asyncio.sleep(stage.random.uniform(2.0, 14.0))
+            lateness.ended_at = stage.context.timeline.now()
+        if not is_crash:
+            await _recover_unevenly(stage, late)
 
 
 @fault(weight=3.0)
@@ -313,6 +325,23 @@ async def short_retention(stage, random):
     while True:
         await asyncio.sleep(random.uniform(0.5, 3.0))
         retention.clean_up(stage.cluster.topics, stage.context, age)
+
+
+@background
+async def uneven_leaders(stage, random):
+    """One topic's leader is slow for a node, so that the node's later records in other topics overtake."""
+    cluster, topics = stage.cluster, stage.cluster.topics
+    names = (
+        topics.subscriptions,
+        topics.persisted,
+        topics.publishes,
+        topics.retained,
+        topics.session_requests,
+    )
+    while True:
+        for name in (*cluster.gateways, *cluster.coordinators):
+            broker.links[name].write_delays = {random.choice(names): random.choice(_SLOW_LEADER)}
+        await asyncio.sleep(random.uniform(2.0, 6.0))
 
 
 @background

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from admin.share_entities import entity_topic
-from bench.chaos.context import RunContext
+from bench.chaos.context import RunContext, until
 from bench.chaos.drop_counts import Totals
 from bench.chaos.history import EDGE, DropCounts, Failure, History, Node
 from bench.chaos.plan import Options
@@ -159,6 +159,8 @@ async def _drive(scenario, cluster, context):
     stage = Stage(context, cluster, clients)
 
     async def inject_faults():
+        async with context.expecting("the coordinators to load their logs"):
+            await until(cluster.has_started)
         for name in scenario.faults:
             await asyncio.sleep(stage.random.uniform(*_BETWEEN_FAULTS))
             await FAULTS[name].inject(stage)

@@ -7,7 +7,7 @@ import pytest
 from tests.simulation.planted import PLANTED
 
 INVARIANTS = {*(f"I{number}" for number in range(1, 10)), "I15", "I19", "I23"}
-MOST_SEEDS = 60
+MOST_SEEDS = 100
 """Several times what any fault has needed."""
 
 
@@ -26,8 +26,6 @@ def test_every_fault_still_changes_the_product():
 @pytest.mark.parametrize("name", PLANTED)
 def test_a_seed_finds_it(name, simulate):
     fault = PLANTED[name]
-    if fault.seed is None:
-        pytest.xfail(f"No seed finds it yet. {fault.description}")
 
     def finds(seed):
         is_violated = not fault.violates.isdisjoint(simulate(seed, name)["violated"])

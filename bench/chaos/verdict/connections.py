@@ -55,6 +55,13 @@ def check_wills(evidence: Evidence) -> Iterator[Case]:
                 yield _check_will(evidence, clock, client, one, times)
 
 
+def _has_reconnected(evidence: Evidence, client: str, connection: Connection, by: float) -> bool:
+    sessions = (session for session in evidence.history.sessions if session.client == client)
+    return any(
+        connection.opened_at < later.opened_at < by for session in sessions for later in session.connections
+    )
+
+
 def _check_will(
     evidence: Evidence, clock: Clock, client: str, connection: Connection, times: Sequence[float]
 ) -> Case:
@@ -83,6 +90,7 @@ def _check_will(
     causes = [
         at_node(evidence, Excuse.NODE_LOST, one, client)
         for one in evidence.history.failed(min(ended_at, at), min(ended_at + RECENT, at), (), node)
+        if not one.follows_outage or _has_reconnected(evidence, client, connection, at)
     ]
     if connection.accepted_at == NEVER:  # Only the broker knows whether it had accepted the client.
         causes.insert(

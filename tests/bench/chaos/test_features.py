@@ -2,7 +2,21 @@
 
 import pytest
 
-from bench.chaos.history import CONNACK, EDGE, GATEWAY, MESSAGE, NEVER, ROUTER, SINK, STORE, Wait
+from bench.chaos.history import (
+    CONNACK,
+    DISCONNECTED,
+    EDGE,
+    GATEWAY,
+    MESSAGE,
+    NEVER,
+    ROUTER,
+    SINK,
+    STORE,
+    Arrival,
+    Failure,
+    Message,
+    Wait,
+)
 from bench.chaos.verdict.excuses import Excuse
 from tests.bench.chaos.steady_traffic import EVERYTHING, GROUP, Traffic
 
@@ -130,3 +144,16 @@ def test_each_group_of_a_member_is_judged_by_itself():
     traffic = Traffic()
     traffic.client("$share/g/other").change(GROUP, 1, 3).receive(without(7))
     assert traffic.violations() == [f"t#7 (sent at 17.0 s through gw1) is missing for {GROUP}"]
+
+
+@pytest.mark.parametrize(("has_reconnected", "violations"), [(False, 1), (True, 0)])
+def test_after_an_outage_of_kafka_only_a_takeover_explains_a_late_nodes_will(has_reconnected, violations):
+    traffic = Traffic()
+    client, witness = traffic.client("other").leave(51, DISCONNECTED), traffic.client("will").session
+    will = client.session.connections[0].will = Message("will", 0, 2, 1, ["gw1"])
+    traffic.history.wills["will"] = [will]
+    witness.arrivals.append(Arrival("will", 0, 2, 60, 0))
+    traffic.history.failures.append(Failure(GATEWAY, "gw1", 50, 62, follows_outage=True))
+    if has_reconnected:
+        client.connect(55, "gw2")
+    assert len(traffic.violations()) == violations

@@ -29,6 +29,8 @@ class Link:
     def __init__(self):
         self.stalls = self.resets = 0
         """A stall holds traffic back, and delivers it even for a client that has gone. A reset loses it."""
+        self.write_delays = {}
+        """By topic, further seconds on the way to its leaders."""
         self.clients = []
         self.held = []
 

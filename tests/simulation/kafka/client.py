@@ -35,9 +35,10 @@ class Connection:
         self._client, self._link, self._is_idempotent = client, client.link, is_idempotent
         self._request_at = self._answer_at = 0.0
 
-    def send(self, handle, done=lambda _: None):
+    def send(self, handle, done=lambda _: None, delay=0.0):
         request, self._client.used_at = Request(handle, done), scheduler.now
-        self._request_at = max(self._request_at, scheduler.now + broker.latency() + self._client.delay)
+        delay += broker.latency() + self._client.delay
+        self._request_at = max(self._request_at, scheduler.now + delay)
         scheduler.call_at(self._request_at, self._arrive, request, False)
         return request
 

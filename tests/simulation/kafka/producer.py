@@ -242,7 +242,8 @@ class Producer(Client):
             else:
                 self._id.when_idle(lambda: answer(self._append(place, records)))
 
-        request = self._connections[place].send(handle, partial(self._answered, records))
+        delay = self.link.write_delays.get(place[0], 0.0)
+        request = self._connections[place].send(handle, partial(self._answered, records), delay)
         for record in records:
             record.batch = request
         if timeout := self.config.get("message.timeout.ms", 0):

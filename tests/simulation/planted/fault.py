@@ -69,8 +69,8 @@ class PlantedFault:
     """It counts as found only if one of these is violated."""
     needs: Sequence[Set[str]] = ()
     """A seed can find it if it has one of the `traits_of` each set."""
-    seed: int | None
-    """One that has found it, although a later change can make it pass. None marks a hole that is still open."""
+    seed: int
+    """One that has found it, although a later change can make it pass."""
 
     def plant(self):
         for edit in self.edits:

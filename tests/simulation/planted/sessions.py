@@ -134,7 +134,7 @@ FAULTS = {
         ],
         violates={Guarantee.WILLS, Guarantee.PRESENCE},
         needs=[{"wills"}, {"kafka_outage"}, {"several_gateways"}],
-        seed=None,
+        seed=5141,
     ),
     "unnoticed-loss": PlantedFault(
         invariant="I8",

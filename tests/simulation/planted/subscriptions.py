@@ -68,18 +68,23 @@ FAULTS = {
     ),
     "no-pending-records": PlantedFault(
         invariant="I2",
-        description="`PendingRecords` waits for nothing, so a CONNACK or a connection's end precedes its records. "
-        "Only one broker is modelled, so the node's later records cannot overtake them.",
+        description="`PendingRecords` waits for nothing, and a resumed session not for its own records "
+        "either. So its CONNACK precedes its routes.",
         edits=[
             Edit(
                 "edge.gateway.connections.pending_records:PendingRecords.when_none",
                 "if client_id in self._count:",
                 "if False:",
-            )
+            ),
+            Edit(
+                "edge.gateway.subscriptions.node_subscriptions:NodeSubscriptions.resume",
+                "restore, pending.add())",
+                "restore, lambda: None)",
+            ),
         ],
-        violates={Guarantee.SUBSCRIPTIONS, Guarantee.NO_LOSS, Guarantee.NO_DUPLICATES},
-        needs=[{"racing_changes"}, {"uneven_readers"}, {"frequent_rollovers"}],
-        seed=None,
+        violates={Guarantee.SUBSCRIPTIONS, Guarantee.NO_LOSS},
+        needs=[{"racing_changes"}, {"uneven_leaders"}, {"several_gateways"}],
+        seed=565,
     ),
     "no-history": PlantedFault(
         invariant="I19",
