@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bench.chaos.history import CONNACK, EDGE, GATEWAY, SHARED, STORE
+from bench.chaos.history import CLOSED, CONNACK, EDGE, GATEWAY, SHARED, STORE
 from bench.chaos.verdict import Guarantee
 from bench.chaos.verdict.bystanders import BOUND
 from contracts.kafka_topics import KafkaTopics
@@ -81,6 +81,21 @@ def _is_resent_although_expired(_scenario, run, violation):
     return has_lost_a_node and run.history.published[name.partition("#")[0]][0].expiry > 0
 
 
+def _follows_a_late_clean_start(_scenario, run, violation):
+    def is_wiped(session):
+        """The client did not end its first accepted connection, and an earlier attempt was never answered."""
+        attempts = [connection for connection in session.connections if connection.has_clean_start]
+        return any(attempt.end == f"{CLOSED} (0x8e)" for attempt in attempts[1:])
+
+    for session in filter(is_wiped, run.history.sessions):
+        names = (session.client, *(change.filter for change in session.changes))
+        if any(f" for {name}" in violation.text for name in names):
+            return True
+        if violation.text.startswith(f"{session.client}/") and "ended (clean_start" in violation.text:
+            return True
+    return False
+
+
 def _wait_in(run, violation):
     """A visit's answers come one after the other, and the violation names the visit and the answer."""
     waits = run.history.waits if violation.guarantee == Guarantee.BYSTANDERS else ()
@@ -113,6 +128,11 @@ KNOWN_FAULTS = {
         "After a node's loss, messages that it had dropped as expired are sent with DUP, behind newer ones.",
         (157,),
         _is_resent_although_expired,
+    ),
+    "late-clean-start": KnownFault(
+        "An abandoned CONNECT with Clean Start reaches the owner late, and discards the session of the next one.",
+        (1128,),
+        _follows_a_late_clean_start,
     ),
     "unanswered-publish": KnownFault(
         "A connection is closed for a bad packet before its earlier publishes are answered, so they are repeated.",

@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import sys
 
+from contracts.read_ahead import ReadAheadBudget
+
+_RESERVED = "contracts.read_ahead:RESERVED_BYTES"
+_BUDGET = 8_000
+"""Bytes for all queues of a node, with a tiny `_RESERVED`. The setting allows no less than 1 MiB."""
 TINY = {
     "contracts.link.retained:MAX_PAGE_BYTES": (600,),
     "coordinator.delayed.scheduler:_BATCH_MESSAGES": (1, 3),
@@ -31,6 +36,10 @@ TINY = {
     "sinks.persisted.folding:CHUNK_CHANGES": (3, 10),
     "sinks.persisted.folding:STEP_RECORDS": (4, 15),
     "stores.port:PAGE_BYTES": (1_500, 6_000),
+    # New entries come last, so that seeds keep their choices of the others.
+    "coordinator.sessions.ownership:MOST_EFFECTS": (3,),
+    "coordinator.sessions.ownership:MOST_WILL_BYTES": (100,),
+    _RESERVED: (500,),
 }
 _POLLED = "kafkaio.ranges:_BATCH"
 _PACKAGES = ("contracts", "coordinator", "edge.gateway", "kafkaio", "sinks", "stores")
@@ -49,6 +58,8 @@ def choose(random):
 def apply(limits):
     """Change each constant in its module, and in those that have imported it."""
     modules = [vars(module) for name, module in list(sys.modules.items()) if name.startswith(_PACKAGES)]
+    if _RESERVED in limits:
+        ReadAheadBudget.max_bytes = property(lambda _: _BUDGET, lambda *_: None)
     for place, size in limits.items():
         home, name = place.split(":")
         usual = getattr(sys.modules[home], name)

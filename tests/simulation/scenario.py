@@ -98,7 +98,7 @@ def _layout(random, features, queues):
         "share_strategy": random.choice(_STRATEGIES),
         "batch_delay": random.choice((0.0, 0.012, 0.1)),
     }
-    return Layout(
+    layout = Layout(
         gateways,
         edges + ("spool" in features),
         coordinators,
@@ -109,6 +109,8 @@ def _layout(random, features, queues):
         sink_seconds=random.choice((0.5, 2.0, 5.0)),
         rollover_seconds=random.choice((2.0, 6.0, 60.0)),
     )
+    settings["app_removal_delay"] = random.choice((0.5, 600.0))
+    return layout
 
 
 def _speed(random):
