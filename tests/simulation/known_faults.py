@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bench.chaos.history import CLOSED, CONNACK, EDGE, GATEWAY, SHARED, STORE
+from bench.chaos.history import CONNACK, EDGE, GATEWAY, SHARED, STORE
 from bench.chaos.verdict import Guarantee
 from bench.chaos.verdict.bystanders import BOUND
 from contracts.kafka_topics import KafkaTopics
@@ -81,11 +81,21 @@ def _is_resent_although_expired(_scenario, run, violation):
     return has_lost_a_node and run.history.published[name.partition("#")[0]][0].expiry > 0
 
 
+def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
+    if violation.guarantee != Guarantee.ORDER or (name := message_in(violation.text)) is None:
+        return False
+    topic, _, number = name.partition("#")
+    message = run.history.published[topic][int(number)]
+    failures = (failure for failure in run.history.failures if failure.component in message.sent_through)
+    is_held_up = any(failure.began_at - 1 < message.sent_at < failure.ended_at for failure in failures)
+    return message.qos == 0 and is_held_up
+
+
 def _follows_a_late_clean_start(_scenario, run, violation):
     def is_wiped(session):
-        """The client did not end its first accepted connection, and an earlier attempt was never answered."""
+        """A Clean Start was taken over (0x8e), and the client had given up an earlier one."""
         attempts = [connection for connection in session.connections if connection.has_clean_start]
-        return any(attempt.end == f"{CLOSED} (0x8e)" for attempt in attempts[1:])
+        return any("0x8e" in attempt.end for attempt in attempts[1:])
 
     for session in filter(is_wiped, run.history.sessions):
         names = (session.client, *(change.filter for change in session.changes))
@@ -106,22 +116,22 @@ def _wait_in(run, violation):
 KNOWN_FAULTS = {
     "parked-loss": KnownFault(
         "The store trims a share group's parked messages although a member is connected.",
-        (50,),
+        (50, 82),
         _is_trimmed_while_parked,
     ),
     "store-wait": KnownFault(
         "The session owner and the dispatcher read the store themselves, so clean clients wait while it is away.",
-        (46,),
+        (46, 59, 146),
         _waits_for_the_store,
     ),
     "parked-stall": KnownFault(
         "The dispatcher serves one client's many parked groups one by one, and all other groups wait.",
-        (67,),
+        (82,),
         _waits_for_other_groups,
     ),
     "raised-qos": KnownFault(
         "A member that has left its share group gets a remaining message at QoS 2, although it had asked for QoS 1.",
-        (91,),
+        (),  # It is rare. Seed 91 shows it at commit ec9ac10a.
         _has_a_raised_qos,
     ),
     "expired-resent": KnownFault(
@@ -129,14 +139,19 @@ KNOWN_FAULTS = {
         (157,),
         _is_resent_although_expired,
     ),
+    "late-qos-0": KnownFault(
+        "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
+        (176,),
+        _is_qos_0_held_up_by_its_node,
+    ),
     "late-clean-start": KnownFault(
         "An abandoned CONNECT with Clean Start reaches the owner late, and discards the session of the next one.",
-        (1128,),
+        (102, 1128),
         _follows_a_late_clean_start,
     ),
     "unanswered-publish": KnownFault(
         "A connection is closed for a bad packet before its earlier publishes are answered, so they are repeated.",
-        (41,),
+        (67, 93, 96),
         lambda _scenario, _run, violation: violation.kind == "before a bad packet",
     ),
 }

@@ -27,7 +27,7 @@ class KnownFaultError(Exception):
 @pytest.mark.xfail(
     raises=KnownFaultError, reason="a known fault; once it is fixed, delete it from known_faults.py"
 )
-@pytest.mark.parametrize("fault", KNOWN_FAULTS)
+@pytest.mark.parametrize("fault", [name for name, fault in KNOWN_FAULTS.items() if fault.seeds])
 def test_the_seeds_of_a_known_fault_pass(simulate, fault):
     for seed in KNOWN_FAULTS[fault].seeds:
         result = simulate(seed)
