@@ -43,7 +43,7 @@ def test_the_join_agrees_with_the_oracle(
         for name, qos, hits in messages
     ]
     publishes = rows.publishes(
-        spark, *({"key": one.topic.encode(), "headers": publish_headers(one)} for one in records)
+        spark, *({"key": record.topic.encode(), "headers": publish_headers(record)} for record in records)
     )
     routes = rows.routes(spark, *({"route_key": f, "kind": kind, "node": to} for f, kind, to in table))
     found = sorted(
@@ -53,7 +53,7 @@ def test_the_join_agrees_with_the_oracle(
     expected = sorted(
         (i, WAYS.get(kind, "downlink"), to, f)
         for i, (name, qos, hits) in enumerate(messages)
-        for f, kind, to in {*(one for one in table if matches(one[0], name)), *hits}
+        for f, kind, to in {*(route for route in table if matches(route[0], name)), *hits}
         if takes(kind, qos)
     )
     assert found == expected

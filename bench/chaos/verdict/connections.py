@@ -31,11 +31,13 @@ def check_sessions(evidence: Evidence) -> Iterator[Case]:
     history = evidence.history
     connack = Case(Guarantee.SESSIONS, "Session Present")
     for session in history.sessions:
-        for one in session.connections:
-            name = f"the connection of {session.client}@{one.node} at {one.opened_at:.1f} s"
+        for connection in session.connections:
+            name = f"the connection of {session.client}@{connection.node} at {connection.opened_at:.1f} s"
             # Before the traffic begins, a new session may so far exist only at a spooling edge.
-            if history.began_at < one.accepted_at < NEVER:
-                is_right = one.session_present == (session.is_persistent and not one.has_clean_start)
+            if history.began_at < connection.accepted_at < NEVER:
+                is_right = connection.session_present == (
+                    session.is_persistent and not connection.has_clean_start
+                )
                 yield connack if is_right else connack.violated(f"{name} got the wrong Session Present")
 
 
@@ -88,9 +90,9 @@ def _check_will(
     if is_due and ended_at <= at:
         return case
     causes = [
-        at_node(evidence, Excuse.NODE_LOST, one, client)
-        for one in evidence.history.failed(min(ended_at, at), min(ended_at + RECENT, at), (), node)
-        if not one.follows_outage or _has_reconnected(evidence, client, connection, at)
+        at_node(evidence, Excuse.NODE_LOST, failure, client)
+        for failure in evidence.history.failed(min(ended_at, at), min(ended_at + RECENT, at), (), node)
+        if not failure.follows_outage or _has_reconnected(evidence, client, connection, at)
     ]
     if connection.accepted_at == NEVER:  # Only the broker knows whether it had accepted the client.
         causes.insert(

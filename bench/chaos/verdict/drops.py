@@ -81,8 +81,8 @@ def _surplus(evidence: Evidence, queue: Queue, lost: int) -> Iterator[Cause]:
 def _check_clean_sessions(evidence: Evidence) -> Iterator[Case]:
     """An overflow drops a full queue. Any end can drop what the client had not received."""
     queued = evidence.history.limits.queued
-    clean = [one for one in evidence.subscribers if not one.session.is_persistent]
-    ended = [one for one in clean if one.session.ended_at < NEVER]
+    clean = [subscriber for subscriber in evidence.subscribers if not subscriber.session.is_persistent]
+    ended = [subscriber for subscriber in clean if subscriber.session.ended_at < NEVER]
     unreceived = [_unreceived(evidence, one) for one in ended]
     overflowed = [
         one.session for one in ended if not one.is_member and one.session.connections[0].end == OVERFLOWED
