@@ -134,6 +134,6 @@ FAULTS = {
         ],
         violates={Guarantee.RETAINED},
         needs=[{"value_bursts"}, {"small_pages"}],
-        seed=3,
+        seed=57,
     ),
 }

@@ -39,7 +39,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_DUPLICATES},
         needs=[{"freeze_edge"}, {"alternating_qos", "lost_acknowledgements", "devices", "applications"}],
-        seed=111,
+        seed=202,
     ),
     "frozen-gateway": PlantedFault(
         invariant="I7",
@@ -80,7 +80,7 @@ FAULTS = {
             {"several_gateways"},
             {"alternating_qos", "hasty_clients", "devices", "applications"},
         ],
-        seed=175,
+        seed=625,
     ),
     "will-after-disconnect": PlantedFault(
         invariant="I8",

@@ -99,7 +99,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_LOSS, Guarantee.NO_DUPLICATES},
         needs=[{"racing_changes"}],
-        seed=16,
+        seed=17,
     ),
     "no-transitions": PlantedFault(
         invariant="I19",
@@ -128,7 +128,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_LOSS},
         needs=[{"backlogs"}, {"spreading_shares"}, {"no_faults"}],
-        seed=124,
+        seed=1023,
     ),
     "declined-not-returned": PlantedFault(
         invariant="I19",
