@@ -5,6 +5,7 @@ A violation that one of them explains does not stop a search, and is an expected
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -81,6 +82,21 @@ def _is_resent_although_expired(_scenario, run, violation):
     return has_lost_a_node and run.history.published[name.partition("#")[0]][0].expiry > 0
 
 
+def _is_returned_although_acknowledged(_scenario, _run, violation):
+    """The log then has the member's acknowledgement, and later that of the return."""
+    if "is repeated in its group" not in violation.text:
+        return False
+    name, log = message_in(violation.text), broker.topics[KafkaTopics().persisted].partitions
+    for partition in log:
+        entries = [entry for entry in partition.journal if entry.is_committed and entry.key]
+        for copy in (entry for entry in entries if has_message(entry, name)):
+            offset = re.compile(rb"[\[,]%d[\],]" % copy.offset)
+            own = (entry for entry in entries if copy.key in entry.key.split(b"\0"))
+            if sum(bool(offset.search(entry.value or b"")) for entry in own) > 1:
+                return True
+    return False
+
+
 def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     if violation.guarantee != Guarantee.ORDER or (name := message_in(violation.text)) is None:
         return False
@@ -138,6 +154,11 @@ KNOWN_FAULTS = {
         "After a node's loss, messages that it had dropped as expired are sent with DUP, behind newer ones.",
         (157,),
         _is_resent_although_expired,
+    ),
+    "returned-acknowledged": KnownFault(
+        "An offline member's messages return to its share group although the log has their acknowledgements.",
+        (3622,),
+        _is_returned_although_acknowledged,
     ),
     "late-qos-0": KnownFault(
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
