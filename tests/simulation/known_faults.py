@@ -97,6 +97,18 @@ def _is_returned_although_acknowledged(_scenario, _run, violation):
     return False
 
 
+def _follows_a_value_that_was_only_routed(_scenario, run, violation):
+    newer = re.search(r"^the value .+ follows (\S+)#(\d+) for ", violation.text)
+    if newer is None:
+        return False
+    message = run.history.published[newer[1]][int(newer[2])]
+    failures = (failure for failure in run.history.failures if failure.component == message.sent_through[0])
+    is_interrupted = any(
+        message.sent_at <= failure.began_at < message.acknowledged_at for failure in failures
+    )
+    return is_interrupted and len(message.sent_through) > 1
+
+
 def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     if violation.guarantee != Guarantee.ORDER or (name := message_in(violation.text)) is None:
         return False
@@ -159,6 +171,11 @@ KNOWN_FAULTS = {
         "An offline member's messages return to its share group although the log has their acknowledgements.",
         (3622,),
         _is_returned_although_acknowledged,
+    ),
+    "routed-not-retained": KnownFault(
+        "A gateway dies between routing a value and retaining it, so its receivers get the older one on subscribing.",
+        (10173,),
+        _follows_a_value_that_was_only_routed,
     ),
     "late-qos-0": KnownFault(
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
