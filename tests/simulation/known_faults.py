@@ -22,7 +22,7 @@ from tests.simulation.report import has_message, message_in
 class KnownFault:
     description: str
     seeds: tuple[int, ...]
-    """Some that have found it. There are several, because any change to the product changes their histories."""
+    """Some that find it. Any change to the product can change their histories, so several are better."""
     explains: Callable
     """Takes the scenario, the run and a violation."""
 
@@ -32,15 +32,11 @@ def _is_trimmed_while_parked(scenario, run, violation):
     if (violation.guarantee, violation.kind) == (Guarantee.DROPS, "store"):
         losses = (other for other in run.violations if other.guarantee == Guarantee.NO_LOSS)
         return any(_is_trimmed_while_parked(scenario, run, loss) for loss in losses)
-    if (violation.guarantee, violation.kind) != (
-        Guarantee.NO_LOSS,
-        "shared",
-    ) or "missing" not in violation.text:
+    is_shared_loss = (violation.guarantee, violation.kind) == (Guarantee.NO_LOSS, "shared")
+    if not is_shared_loss or "missing" not in violation.text:
         return False
-    name, log = message_in(violation.text), broker.topics[KafkaTopics().persisted].partitions
-    copies = [
-        entry for part in log for entry in part.journal if entry.is_committed and has_message(entry, name)
-    ]
+    name = message_in(violation.text)
+    copies = [entry for entries in _persisted_log() for entry in entries if has_message(entry, name)]
     last = max(copies, key=lambda entry: entry.appended_at, default=None)
     is_parked = last is not None and last.key.startswith(SHARE_PREFIX.encode())
     return is_parked and scenario.limits.stored < 100
@@ -86,9 +82,9 @@ def _is_returned_although_acknowledged(_scenario, _run, violation):
     """The log then has the member's acknowledgement, and later that of the return."""
     if "is repeated in its group" not in violation.text:
         return False
-    name, log = message_in(violation.text), broker.topics[KafkaTopics().persisted].partitions
-    for partition in log:
-        entries = [entry for entry in partition.journal if entry.is_committed and entry.key]
+    name = message_in(violation.text)
+    for committed in _persisted_log():
+        entries = [entry for entry in committed if entry.key]
         for copy in (entry for entry in entries if has_message(entry, name)):
             offset = re.compile(rb"[\[,]%d[\],]" % copy.offset)
             own = (entry for entry in entries if copy.key in entry.key.split(b"\0"))
@@ -98,10 +94,10 @@ def _is_returned_although_acknowledged(_scenario, _run, violation):
 
 
 def _follows_a_value_that_was_only_routed(_scenario, run, violation):
-    newer = re.search(r"^the value .+ follows (\S+)#(\d+) for ", violation.text)
+    newer = re.search(r"^the value .+ follows (\S+#\d+) for ", violation.text)
     if newer is None:
         return False
-    message = run.history.published[newer[1]][int(newer[2])]
+    message = _published(run, newer[1])
     failures = (failure for failure in run.history.failures if failure.component == message.sent_through[0])
     is_interrupted = any(
         message.sent_at <= failure.began_at < message.acknowledged_at for failure in failures
@@ -112,8 +108,7 @@ def _follows_a_value_that_was_only_routed(_scenario, run, violation):
 def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     if violation.guarantee != Guarantee.ORDER or (name := message_in(violation.text)) is None:
         return False
-    topic, _, number = name.partition("#")
-    message = run.history.published[topic][int(number)]
+    message = _published(run, name)
     failures = (failure for failure in run.history.failures if failure.component in message.sent_through)
     is_held_up = any(failure.began_at - 1 < message.sent_at < failure.ended_at for failure in failures)
     return message.qos == 0 and is_held_up
@@ -132,6 +127,17 @@ def _follows_a_late_clean_start(_scenario, run, violation):
         if violation.text.startswith(f"{session.client}/") and "ended (clean_start" in violation.text:
             return True
     return False
+
+
+def _persisted_log():
+    """The committed entries of each partition."""
+    for partition in broker.topics[KafkaTopics().persisted].partitions:
+        yield [entry for entry in partition.journal if entry.is_committed]
+
+
+def _published(run, name):
+    topic, _, number = name.partition("#")
+    return run.history.published[topic][int(number)]
 
 
 def _wait_in(run, violation):

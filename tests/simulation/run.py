@@ -17,7 +17,7 @@ from pathlib import Path
 from admin.share_entities import entity_topic
 from bench.chaos.context import RunContext, until
 from bench.chaos.drop_counts import Totals
-from bench.chaos.history import EDGE, DropCounts, Failure, History, Node
+from bench.chaos.history import EDGE, NEVER, DropCounts, Failure, History, Node
 from bench.chaos.plan import Options
 from bench.chaos.verdict import judge
 from bench.chaos.workload import Workload
@@ -97,7 +97,7 @@ class _Timeline(logging.Handler):
         self.record(f"LOG {node} {record.levelname}: {text}")
         if record.name == "asyncio" and record.levelno >= logging.ERROR and node in self._nodes:
             self.violation(f"{node}'s event loop reported: {text.splitlines()[0]} {text.splitlines()[-1]}")
-        periods = [period for period in self.offline if period.component == node and period.ended_at > 1e9]
+        periods = [period for period in self.offline if period.component == node and period.ended_at == NEVER]
         if text.startswith("The edge is offline") and not periods:
             self.offline.append(Failure(EDGE, node, self.now()))
         for period in periods if text.startswith("The edge is online") else ():

@@ -109,6 +109,7 @@ def _layout(random, features, queues):
         sink_seconds=random.choice((0.5, 2.0, 5.0)),
         rollover_seconds=random.choice((2.0, 6.0, 60.0)),
     )
+    # Drawn last, so that the recorded seeds keep their other choices.
     settings["app_removal_delay"] = random.choice((0.5, 600.0))
     return layout
 

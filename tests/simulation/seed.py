@@ -7,7 +7,6 @@ import pickle
 import select
 import signal
 import traceback
-from collections import Counter
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 
@@ -101,10 +100,8 @@ def _summarize(scenario, run, result):
     result.digest, result.checked, result.simulated_seconds = run.digest, run.checked, run.events[-1][0]
     faults = {violation: known_fault_of(scenario, run, violation) for violation in run.violations}
     new = [violation for violation, fault in faults.items() if fault is None]
-    result.known_faults = list(Counter(filter(None, faults.values())))
-    result.is_new_failure, result.violated = (
-        bool(new),
-        list(Counter(violation.guarantee for violation in new)),
-    )
+    result.known_faults = list(dict.fromkeys(filter(None, faults.values())))
+    result.is_new_failure = bool(new)
+    result.violated = list(dict.fromkeys(violation.guarantee for violation in new))
     if run.violations:
         result.explanation = report.explain(run, (new or run.violations)[0])
