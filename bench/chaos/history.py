@@ -82,7 +82,7 @@ class Message:
     """The node of each connection that carried it: more than one if the publisher had to resend it."""
     retain: bool = False
     delay: int = 0
-    """The seconds after `$delayed/`; 0 for an ordinary message."""
+    """The seconds after `$delayed/`, or a will's delay; 0 for an ordinary message."""
     acknowledged_at: float = NEVER
     """At QoS 0, when a later publish of the same connection was acknowledged."""
     rejection: int | None = None
@@ -162,6 +162,8 @@ class Change:
     """None unsubscribes."""
     sent_at: float
     acknowledged_at: float = NEVER
+    is_refused: bool = False
+    """Whether it asked for an exclusive filter, and was told that another client has it. Its QoS is then None."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -102,6 +102,8 @@ class ClientPlan:
     home: str | None = None
     """The only node that it connects to; None if it roams."""
     has_will: bool = False
+    will_delay: int = 0
+    """The Will Delay Interval in seconds, which needs MQTT 5 and a persistent session."""
     pause: float | None = None
     """If set, it has Receive Maximum 1 and waits so many seconds before it acknowledges the next message."""
     partner: str | None = None

@@ -204,6 +204,7 @@ class Roamer:
         if self.plan.has_will:
             wills = self._history.wills[self._will_topic]
             connection.will = Message(self._will_topic, len(wills), 2, connection.opened_at, [node])
+            connection.will.delay = self.plan.will_delay
             wills.append(connection.will)
         if self._session.is_lasting and self._session.connections:
             self._session.connections.append(connection)
@@ -301,9 +302,14 @@ def connect_packet(
         keep_alive=keep_alive,
         user_name=plan.user_name if password else user,
         password=password,
-        will=Will(will.topic, will.payload, will.qos) if will else None,
+        will=_as_will(will) if will else None,
         properties=properties if plan.version is V5 else NO_PROPERTIES,
     )
+
+
+def _as_will(message: Message) -> Will:
+    properties = Properties(will_delay_interval=message.delay) if message.delay else NO_PROPERTIES
+    return Will(message.topic, message.payload, message.qos, properties=properties)
 
 
 def record_arrival(

@@ -18,6 +18,7 @@ from edge.mqtt.inflight import Delivery
 from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
+from sluicemq.formats.topics import is_exclusive
 
 _BURST = 2
 """All publishers send this many at the same moment. Evenly spread, they cause enough Kafka transactions to saturate
@@ -154,7 +155,9 @@ class Subscriber(Roamer):
         else:
             self._record(f"SUBSCRIBE {filter} qos={qos}")
             reasons = await client.subscribe(Subscription(filter, qos))
-            is_accepted = reasons == (qos,)
+            if is_exclusive(filter) and reasons == (ReasonCode.QUOTA_EXCEEDED,):
+                change.qos, change.is_refused = None, True
+            is_accepted = reasons == (qos,) or change.is_refused
         self._record(f"{'UNSUBACK' if qos is None else 'SUBACK'} {list(map(int, reasons))}")
         if not is_accepted:
             client.drop()

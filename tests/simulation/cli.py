@@ -17,6 +17,7 @@ from tests.simulation.known_faults import KNOWN_FAULTS
 from tests.simulation.machine import system
 from tests.simulation.planted import PLANTED
 from tests.simulation.seed import prepare, results_of
+from tests.simulation.traits import seeds_with
 
 
 def _parser():
@@ -27,6 +28,15 @@ def _parser():
     parser.add_argument("--seed", type=int, help="the seed to run, or a search's first; by default a new one")
     parser.add_argument("--minutes", type=float, help="search for so long, or until a seed fails")
     parser.add_argument("--count", type=int, help="search so many seeds, or until one fails")
+    parser.add_argument(
+        "--with",
+        dest="needs",
+        action="append",
+        default=[],
+        type=lambda names: set(names.split(",")),
+        metavar="A[,B]",
+        help="search only seeds with this feature or fault, or one of these; repeatable",
+    )
     parser.add_argument("--keep-going", action="store_true", help="search on after a failure")
     parser.add_argument(
         "--jobs", type=int, default=os.cpu_count(), help="seeds at a time; by default one per core"
@@ -61,6 +71,12 @@ def main():
             parser.error(f"the folder of {file} does not exist: create it")
     if given.seed is None:
         given.seed = int(system.real_time())
+    if given.needs and not is_search:
+        parser.error("--with is for a search: add --minutes or --count")
+    try:
+        given.seed = next(seeds_with(given.needs, given.seed))
+    except LookupError as error:
+        parser.error(f"{error}: take the names from features.py, faults.py or traits.py")
     prepare()
     if given.serve:
         return _serve()
@@ -116,7 +132,7 @@ def _search(given, around):
     def goes_on(_seed):
         return system.real_seconds() < ends_at and (given.keep_going or not failed)
 
-    seeds = itertools.islice(itertools.count(given.seed), given.count)
+    seeds = itertools.islice(seeds_with(given.needs, given.seed), given.count)
     for result in results_of(itertools.takewhile(goes_on, seeds), given.jobs, around=around):
         totals.update(seeds=1, simulated=result.simulated_seconds, cpu=result.cpu_seconds)
         for name in result.known_faults:

@@ -6,23 +6,36 @@ import asyncio
 import itertools
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, replace
+from functools import partial
 
+from admin.clients.commands import Commands
+from admin.clients.errors import ClusterTimeoutError, NotReadyError
+from admin.clients.writing import Writer
 from bench.chaos import history
 from bench.chaos.history import DISCONNECTED, NEVER, Change, Wait
 from bench.chaos.plan import V4, V5, PublisherPlan, SubscriberPlan
 from bench.chaos.traffic import Publisher, Subscriber
 from bench.chaos.workload import client_of
+from contracts import session_event
+from contracts.command_answer import MOVED
+from contracts.kafka_topics import KafkaTopics
+from contracts.session_event import CHANGE, DISCONNECT
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType
+from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.writing import write_packet
 from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 
+_KAFKA = "kafka-of-the-administrator.invalid:9092"
 _FORGETTING = 0.05
 _MOST_FORGOTTEN = 2
 """In one connection. More would fill a small window, and MQTT then requires the broker to wait."""
+_DISCONNECTING = 0.2
+"""The share of an administrator's commands."""
+_RETRY_SECONDS = 0.2
 _PATIENCE = 20.0
 """Seconds after which a bystander gives a visit up."""
 
@@ -152,7 +165,54 @@ class Sweeping(Publisher):
             await asyncio.sleep(self._choice.uniform(4.0, 12.0))
 
 
+@dataclass(frozen=True)
+class AdministeredPlan(SubscriberPlan):
+    """An administrator makes its changes, whether it is connected or not, and disconnects it now and then."""
+
+
+class Administered(Subscriber):
+    async def roam(self):
+        await asyncio.gather(super().roam(), self._administer())
+
+    async def _work(self, _client):
+        pass
+
+    async def _administer(self):
+        commands = Commands(_KAFKA, KafkaTopics(), Writer(_KAFKA))
+        while True:
+            await asyncio.sleep(self._choice.uniform(*self.plan.between_changes))
+            if not self._context.is_roaming:
+                continue
+            if self._choice.random() < _DISCONNECTING:
+                self._record("is disconnected by an administrator")
+                await self._command(partial(commands.send, self.name, DISCONNECT))
+                continue
+            change = Change(*self._choice.choice(self.plan.changes), self._timeline.now())
+            self._session.changes.append(change)
+            self._record(f"is given {change.filter} qos={change.qos} by an administrator")
+            await self._command(partial(self._send_change, commands, change))
+            change.acknowledged_at = self._timeline.now()
+
+    def _send_change(self, commands, change):
+        if change.qos is None:
+            return commands.send(self.name, CHANGE, filters=[change.filter])
+        floors = commands.newest_publishes()
+        wanted = session_event.Subscription(change.filter, change.qos, floors=floors, by_administrator=True)
+        return commands.send(self.name, CHANGE, [wanted])
+
+    async def _command(self, send):
+        """Repeat it until it is carried out, as the errors advise."""
+        while True:
+            with suppress(NotReadyError, ClusterTimeoutError):
+                answer = await asyncio.to_thread(send)
+                self._record(f"has the administrator's answer: {answer.outcome} {list(answer.reasons)}")
+                if answer.outcome != MOVED and max(answer.reasons, default=0) < FAILURE:
+                    return
+            await asyncio.sleep(_RETRY_SECONDS)
+
+
 _CLIENTS = {
+    AdministeredPlan: Administered,
     ForgetfulPlan: Forgetful,
     CarelessPlan: Careless,
     RestartingPlan: Restarting,

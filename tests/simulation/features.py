@@ -10,7 +10,13 @@ from itertools import product
 
 from bench.chaos.plan import V4, V5, WILLS, ClientPlan, PresencePlan, PublisherPlan, SubscriberPlan, twins
 from sluicemq.formats.system_topics import PRESENCE
-from tests.simulation.clients import CarelessPlan, ForgetfulPlan, RestartingPlan, SweepingPlan
+from tests.simulation.clients import (
+    AdministeredPlan,
+    CarelessPlan,
+    ForgetfulPlan,
+    RestartingPlan,
+    SweepingPlan,
+)
 from tests.simulation.hasty_clients import (
     FadingPlan,
     HastyPublisherPlan,
@@ -55,9 +61,9 @@ def _publisher(random, name, levels=(1, 2), plan=PublisherPlan, version=None, **
     return plan(f"publisher-{name}", version or random.choice((V4, V5)), topics, **fields)
 
 
-def _subscriber(random, name, filter, qos, plan=SubscriberPlan, **fields):
+def _subscriber(random, name, filter, qos, plan=SubscriberPlan, version=None, **fields):
     needs_mqtt_5 = "pause" in fields or plan is RestartingPlan
-    version = V5 if needs_mqtt_5 else random.choice((V4, V5))
+    version = V5 if needs_mqtt_5 else version or random.choice((V4, V5))
     return plan(name, version, filter, qos, **(random.choice(_HABITS) | fields))
 
 
@@ -320,6 +326,41 @@ def wills(random):
 
 
 @feature
+def delayed_wills(random):
+    """They return within the delay, at about its end, and well after it."""
+    habits = {"online": (0.5, 4.0), "offline": (0.0, 9.0), "will_delay": random.choice((2, 4))}
+    clients = (ClientPlan(f"will-delayed-{number}", V5, has_will=True, **habits) for number in range(3))
+    return [*clients, SubscriberPlan(f"{APPLICATION}delayed-wills", V5, f"{WILLS}/#", 2, **_STEADY)]
+
+
+@feature
+def exclusive_subscriptions(random):
+    """Three clients take one filter from each other. Each session begins with an ordinary one."""
+    contested = f"$exclusive/{ROOT}/exclusive/q1"
+    changing = {"changes": ((contested, 1), (contested, None)), "between_changes": (0.05, 2.0)}
+
+    def claimant(kind):
+        fields = {"is_persistent": kind != "clean-", "version": V5, **changing}
+        return _subscriber(random, f"{kind}claimant", f"{ROOT}/exclusive/q2", 1, **fields)
+
+    return [_publisher(random, "exclusive"), *map(claimant, ("device-", APPLICATION, "clean-"))]
+
+
+@feature
+def administration(random):
+    """An administrator changes their subscriptions wherever they are, and disconnects them."""
+    changed = f"{ROOT}/administered/q1"
+    changing = _rejoining(changed, 1)
+    return [
+        _publisher(random, "administered"),
+        *(
+            _subscriber(random, name, f"{ROOT}/administered/q2", 2, AdministeredPlan, **changing)
+            for name in ("device-administered", f"{APPLICATION}administered")
+        ),
+    ]
+
+
+@feature
 def delayed(random):
     publisher = _publisher(random, "delayed", pace=1.0, delay=random.choice((1, 4)))
     return [publisher, _subscriber(random, "device-delayed", f"{ROOT}/delayed/#", 2)]
@@ -355,5 +396,6 @@ def bad_packets(random):
 @feature
 def spool(random):
     """The last edge has one, and this publisher never leaves it."""
-    publisher = _publisher(random, "spool", (1,), home="spool")
-    return [publisher, _subscriber(random, "device-spool", f"{ROOT}/spool/#", 1)]
+    levels = random.choice(((1,), (1, 2)))
+    publisher = _publisher(random, "spool", levels, home="spool")
+    return [publisher, _subscriber(random, "device-spool", f"{ROOT}/spool/#", max(levels))]

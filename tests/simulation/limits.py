@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 
 from contracts.read_ahead import ReadAheadBudget
+from contracts.record_sizes import MAX_PUBLISH_RECORD_BYTES
 
 _RESERVED = "contracts.read_ahead:RESERVED_BYTES"
 _BUDGET = 8_000
@@ -41,6 +42,20 @@ TINY = {
     "coordinator.sessions.ownership:MOST_WILL_BYTES": (100,),
     _RESERVED: (500,),
 }
+_SELDOM = {
+    "full_sockets": {
+        "tests.simulation.machine.sockets:_BUFFER_BYTES": 150,
+        "edge.gateway.connections.unsent:WRITE_BYTES": 100,
+    },
+    "wrapping_ids": {"contracts.persisted_record:_PACKET_IDS": 31},
+    # A second new subscriber of a filter then no longer fits into a publish's header.
+    "full_headers": {
+        "coordinator.subscriptions.pending_routes:_ROW_BYTES": MAX_PUBLISH_RECORD_BYTES // 2,
+        "coordinator.subscriptions.pending_routes:_LISTED_BYTES": MAX_PUBLISH_RECORD_BYTES // 2,
+    },
+}
+"""These slow all traffic down, so few seeds have them. The names are traits of those seeds."""
+_SELDOM_SHARE = 0.08
 _POLLED = "kafkaio.ranges:_BATCH"
 _PACKAGES = ("contracts", "coordinator", "edge.gateway", "kafkaio", "sinks", "stores")
 
@@ -52,7 +67,14 @@ def choose(random):
     # A scan of the log is never shorter than one poll. Otherwise each would pay for hundreds of unused records.
     if any(name.startswith("coordinator.forwarding.ranges:") for name in chosen):
         chosen[_POLLED] = TINY[_POLLED][0]
+    for sizes in _SELDOM.values():
+        if random.random() < _SELDOM_SHARE:
+            chosen |= sizes
     return chosen
+
+
+def traits_of(chosen):
+    return [trait for trait, sizes in _SELDOM.items() if sizes.keys() <= chosen.keys()]
 
 
 def apply(limits):

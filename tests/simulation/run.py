@@ -112,7 +112,8 @@ def run_scenario(scenario):
     sys.stdout = io.StringIO()  # Nodes announce their addresses there.
     with tempfile.TemporaryDirectory() as folder:
         if scenario.spooling_edge:
-            scenario.layout.node_settings = {scenario.spooling_edge: {"spool": Path(folder)}}
+            spool = {"spool": Path(folder), "spool_qos2": 2 in scenario.spooled_levels}
+            scenario.layout.node_settings = {scenario.spooling_edge: spool}
             _close_databases_on_exit()
         return _run(scenario, Cluster(scenario.layout))
 
@@ -130,8 +131,9 @@ def _close_databases_on_exit():
 
 
 def _run(scenario, cluster):
+    spools = {scenario.spooling_edge: scenario.spooled_levels}
     nodes = {
-        name: Node(address.host, address.port, name in cluster.edges, (1,) * (name == scenario.spooling_edge))
+        name: Node(address.host, address.port, name in cluster.edges, spools.get(name, ()))
         for name, address in cluster.addresses.items()
     }
     timeline = _Timeline(cluster.components)

@@ -20,6 +20,7 @@ from tests.simulation.kafka.broker import Speed
 _NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 2, 2), (3, 0, 0))
 """Gateways, edges and coordinators."""
 _STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "hash_clientid", "local")
+_ROLLOVERS = (2.0, 6.0, 60.0)
 _QUEUED_BYTES = 120
 """For each message: a little more than it counts."""
 
@@ -42,12 +43,16 @@ class Scenario:
     def spooling_edge(self):
         return f"edge{self.layout.edges}" if "spool" in self.features else None
 
+    @property
+    def spooled_levels(self):
+        return tuple(qos for plan in self.plans if plan.home for _, qos in plan.topics)
+
     def __str__(self):
         layout, speed = self.layout, self.speed
         return "\n".join(
             (
                 f"Features: {', '.join(self.features)}",
-                f"Faults: {', '.join((*self.faults, *self.background)) or 'none'}",
+                f"Faults: {', '.join((*self.faults, *self.background, *limits.traits_of(self.tiny))) or 'none'}",
                 f"Cluster: {layout.gateways} gateways, {layout.edges} edges, {layout.coordinators} coordinators,"
                 f" {layout.partitions} partitions; Kafka's latency is {speed.latency * 1_000:g} ms",
                 f"Limits: {self.limits.stored} stored, {self.limits.in_flight} in flight, {self.limits.queued} queued,"
@@ -72,6 +77,8 @@ def scenario_of(seed):
     plans = [plan for name in features for plan in FEATURES[name](random(f"plans of {name}"))]
     plans = [replace(plan, home=f"edge{layout.edges}") if plan.home else plan for plan in plans]
     tiny, speed = limits.choose(random("tiny")), _speed(random("speed"))
+    if "full_headers" in limits.traits_of(tiny):  # Publishes then wait for the next rollover.
+        layout.rollover_seconds = min(_ROLLOVERS)
     return Scenario(seed, features, faults, background, [*plans, witness()], layout, queues, tiny, speed)
 
 
@@ -91,6 +98,7 @@ def _layout(random, features, queues):
     settings = {
         "application_clients": f"{APPLICATION}.*",
         "presence": "presence" in features,
+        "exclusive_subscriptions": True,
         "max_in_flight": queues.in_flight,
         "max_queued": queues.queued,
         "max_queued_bytes": queues.queued * _QUEUED_BYTES,
@@ -107,7 +115,7 @@ def _layout(random, features, queues):
         sharing=random.choice((SHARING, SHARING, Sharing(), None)),
         stored_limit=queues.stored,
         sink_seconds=random.choice((0.5, 2.0, 5.0)),
-        rollover_seconds=random.choice((2.0, 6.0, 60.0)),
+        rollover_seconds=random.choice(_ROLLOVERS),
     )
     # Drawn last, so that the recorded seeds keep their other choices.
     settings["app_removal_delay"] = random.choice((0.5, 600.0))

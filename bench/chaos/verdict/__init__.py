@@ -14,6 +14,7 @@ from bench.chaos.verdict.connections import check_sessions, check_wills
 from bench.chaos.verdict.deliveries import check_acknowledgements, check_deliveries, check_refusals
 from bench.chaos.verdict.drops import check_drops
 from bench.chaos.verdict.duplicates import check_duplicates
+from bench.chaos.verdict.exclusive import check_exclusive_filters
 from bench.chaos.verdict.excuses import Cause
 from bench.chaos.verdict.initial_messages import check_initial_messages
 from bench.chaos.verdict.losses import check_losses
@@ -35,6 +36,7 @@ _CHECKS = (
     check_order,
     check_initial_messages,
     check_shares,
+    check_exclusive_filters,
     check_retained,
     check_wills,
     check_sessions,

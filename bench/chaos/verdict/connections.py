@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bench.chaos.history import ABANDONED, DISCONNECTED, NEVER, Connection, Failure
+from bench.chaos.history import ABANDONED, CLOCK_ERROR, DISCONNECTED, NEVER, Connection, Failure
 from bench.chaos.verdict.cases import Case, Guarantee
 from bench.chaos.verdict.excuses import Cause, Excuse
-from bench.chaos.verdict.health import DUE, RECENT
+from bench.chaos.verdict.health import CLOSING, DUE, RECENT
 from bench.chaos.verdict.periods import Clock
 from bench.chaos.verdict.receivers import Evidence
 from bench.chaos.verdict.repeats import copies_of
@@ -42,7 +42,7 @@ def check_sessions(evidence: Evidence) -> Iterator[Case]:
 
 
 def check_wills(evidence: Evidence) -> Iterator[Case]:
-    """A will is published once, after any end but a DISCONNECT. Persistent QoS 2 subscribers are the witnesses."""
+    """A will is published once, after any end but a DISCONNECT, and its delay. Persistent QoS 2 subscribers are the witnesses."""
     history = evidence.history
     connections = [(session.client, one) for session in history.sessions for one in session.connections]
     for witness in history.sessions:
@@ -57,23 +57,37 @@ def check_wills(evidence: Evidence) -> Iterator[Case]:
                 yield _check_will(evidence, clock, client, one, times)
 
 
+def _later_connections(evidence: Evidence, client: str, connection: Connection) -> Iterator[Connection]:
+    for session in evidence.history.sessions:
+        if session.client == client:
+            yield from (later for later in session.connections if later.opened_at > connection.opened_at)
+
+
 def _has_reconnected(evidence: Evidence, client: str, connection: Connection, by: float) -> bool:
-    sessions = (session for session in evidence.history.sessions if session.client == client)
-    return any(
-        connection.opened_at < later.opened_at < by for session in sessions for later in session.connections
-    )
+    return any(later.opened_at < by for later in _later_connections(evidence, client, connection))
+
+
+def _has_resumed(evidence: Evidence, client: str, connection: Connection, by: float) -> bool:
+    return any(later.accepted_at < by for later in _later_connections(evidence, client, connection))
 
 
 def _check_will(
     evidence: Evidence, clock: Clock, client: str, connection: Connection, times: Sequence[float]
 ) -> Case:
     node, ended_at, health = connection.node, connection.ended_at, evidence.health
-    is_due = connection.accepted_at <= ended_at < NEVER and connection.end != DISCONNECTED
+    delay = connection.will.delay if connection.will else 0
+    # The broker learns of an abandoned connection's end from the client's next CONNECT.
+    noticed_at = connection.closed_at if connection.end == ABANDONED else ended_at
+    earliest_at, due_at = ended_at, clock.after(noticed_at, delay + DUE)
+    may_come = is_due = connection.accepted_at <= ended_at < NEVER and connection.end != DISCONNECTED
+    if delay:  # A client that returns within the delay cancels its will [MQTT-3.1.3-9].
+        earliest_at += delay - CLOCK_ERROR
+        latest_at = clock.after(noticed_at, delay + CLOSING + CLOCK_ERROR)
+        may_come &= not _has_resumed(evidence, client, connection, by=earliest_at)
+        is_due &= not _has_reconnected(evidence, client, connection, by=latest_at)
     case = Case(Guarantee.WILLS, "due" if is_due else "not due")
     state = f"{connection.end} at {ended_at:.1f} s" if ended_at < NEVER else "still connected"
     name = f"{connection.will} (at {node}, {state})"
-    # The broker learns of an abandoned connection's end from the client's next CONNECT.
-    due_at = clock.after(connection.closed_at if connection.end == ABANDONED else ended_at, DUE)
     if len(times) > 1:
         return case.violated(f"{name} was published {len(times)} times")
     if not times:
@@ -87,7 +101,7 @@ def _check_will(
     at = times[0]
     if at > due_at:
         return case.violated(f"{name} came at {at:.1f} s, after {due_at:.1f} s")
-    if is_due and ended_at <= at:
+    if may_come and earliest_at <= at:
         return case
     causes = [
         at_node(evidence, Excuse.NODE_LOST, failure, client)

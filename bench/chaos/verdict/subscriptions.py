@@ -14,7 +14,7 @@ from itertools import product
 
 from bench.chaos.history import NEVER, Arrival, Change, History, Message, Session
 from bench.chaos.verdict.periods import Period
-from sluicemq.formats.topics import matches, parse_share
+from sluicemq.formats.topics import matches, parse_exclusive, parse_share
 
 UNSUBSCRIBED = -1
 """In place of a QoS, and below all of them."""
@@ -90,9 +90,9 @@ def _possible_levels(changes: Sequence[Change]) -> Iterator[tuple[float, set[int
 
 @cache
 def covers(filter: str, topic: str) -> bool:
-    """Whether a filter, which may be shared, matches a topic."""
+    """Whether a filter, which may be shared or exclusive, matches a topic."""
     share = parse_share(filter)
-    return matches(share.filter if share else filter, topic)
+    return matches(share.filter if share else parse_exclusive(filter) or filter, topic)
 
 
 def receptions(history: History, session: Session) -> Iterator[Reception]:

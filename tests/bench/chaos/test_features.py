@@ -157,3 +157,38 @@ def test_after_an_outage_of_kafka_only_a_takeover_explains_a_late_nodes_will(has
     if has_reconnected:
         client.connect(55, "gw2")
     assert len(traffic.violations()) == violations
+
+
+@pytest.mark.parametrize(
+    ("returns_at", "published_at", "is_right"),
+    [
+        (80, 60.1, True),
+        (80, 55, False),  # before its delay
+        (80, None, False),
+        (55, None, True),
+        (55, 60.1, False),  # although the client was back
+        (60, None, True),  # a race
+        (60, 60.1, True),
+    ],
+)
+def test_a_will_waits_for_its_delay_and_a_return_cancels_it(returns_at, published_at, is_right):
+    traffic = Traffic()
+    will = Message("will", 0, 2, 1, ["gw1"], delay=10)
+    traffic.history.wills["will"] = [will]
+    traffic.client("other").leave(50).connect(returns_at).session.connections[0].will = will
+    witness = traffic.client("will").session
+    if published_at:
+        witness.arrivals.append(Arrival("will", 0, 2, published_at, 0))
+    assert len(traffic.violations()) == (not is_right)
+
+
+@pytest.mark.parametrize(
+    ("asked_at", "is_refused", "is_right"),
+    [(50, True, True), (50, False, False), (61, True, True), (61, False, True), (70, True, False)],
+)
+def test_an_exclusive_filter_is_refused_exactly_while_it_is_held(asked_at, is_refused, is_right):
+    traffic, filter = Traffic(), "$exclusive/other"
+    traffic.client("other").change(filter, 1, at=40).change(filter, None, at=60)
+    rival = traffic.client("other").change(filter, None if is_refused else 1, asked_at)
+    rival.session.changes[-1].is_refused = is_refused
+    assert len(traffic.violations()) == (not is_right)

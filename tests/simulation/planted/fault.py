@@ -3,21 +3,13 @@
 from __future__ import annotations
 
 import inspect
-import itertools
 import pkgutil
 from collections.abc import Sequence, Set
 from dataclasses import dataclass
 from types import CodeType
 
-from bench.chaos.plan import SubscriberPlan
 from bench.chaos.verdict import Guarantee
-from sluicemq.formats.topics import parse_share
-from tests.simulation.scenario import scenario_of
-
-_WINDOW = "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES"
-_PAGE = "contracts.link.retained:MAX_PAGE_BYTES"
-_SMALL = 100
-"""Messages. A seed's traffic overflows a queue below this limit."""
+from tests.simulation.traits import seeds_with
 
 
 @dataclass(frozen=True)
@@ -68,7 +60,7 @@ class PlantedFault:
     violates: Set[Guarantee]
     """It counts as found only if one of these is violated."""
     needs: Sequence[Set[str]] = ()
-    """A seed can find it if it has one of the `traits_of` each set."""
+    """A seed can find it if it has a trait of each set (`traits.py`)."""
     seed: int
     """One that has found it, although a later change can make it pass."""
 
@@ -78,35 +70,4 @@ class PlantedFault:
 
     def promising_seeds(self):
         """All that have what it needs, without end."""
-        for seed in itertools.count(1):
-            traits = traits_of(scenario_of(seed))
-            if all(traits & alternatives for alternatives in self.needs):
-                yield seed
-
-
-def traits_of(scenario):
-    """The names of its features and faults, and of what its cluster has."""
-    layout, limits = scenario.layout, scenario.limits
-    cluster = {
-        "edges": layout.edges > 0,
-        "several_coordinators": layout.gateways + layout.coordinators > 1,
-        "several_gateways": layout.gateways > 1,
-        "several_partitions": layout.partitions > 1,
-        "frequent_rollovers": layout.rollover_seconds < 10,
-        "rare_rollovers": layout.rollover_seconds >= 10,
-        "small_window": limits.in_flight < _SMALL and _WINDOW in scenario.tiny,
-        "spreading_shares": layout.settings["share_strategy"] in ("round_robin", "random"),
-        "no_faults": not scenario.faults,
-        "small_pages": _PAGE in scenario.tiny,
-        "several_faults": len(scenario.faults) > 1,
-        "slow_leaving_member": any(map(_is_slow_leaving_member, scenario.plans)),
-        "small_store": limits.stored < _SMALL,
-        "small_queues": limits.queued < _SMALL,
-    }
-    present = (name for name, is_present in cluster.items() if is_present)
-    return {*scenario.features, *scenario.faults, *scenario.background, *present}
-
-
-def _is_slow_leaving_member(plan):
-    is_member = isinstance(plan, SubscriberPlan) and parse_share(plan.filter) is not None
-    return is_member and bool(plan.changes) and (plan.pause or 0) >= 0.5
+        return seeds_with(self.needs, first=1)

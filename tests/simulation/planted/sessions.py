@@ -168,4 +168,18 @@ FAULTS = {
         needs=[{"wills"}, {"edges"}],
         seed=43,
     ),
+    "uncancelled-will": PlantedFault(
+        invariant="I8",
+        description="`StoredWills` publishes a delayed will although its client has returned in time.",
+        edits=[
+            Edit(
+                "coordinator.sessions.wills:StoredWills.settle_waiting",
+                "stored.due_at_ms <= back_at_ms",
+                "True",
+            )
+        ],
+        violates={Guarantee.WILLS},
+        needs=[{"delayed_wills"}],
+        seed=1,
+    ),
 }

@@ -152,4 +152,18 @@ FAULTS = {
         needs=[{"backlogs"}, {"spreading_shares"}],
         seed=55,
     ),
+    "two-holders": PlantedFault(
+        invariant="I19",
+        description="`Exclusive` takes any claim for won.",
+        edits=[
+            Edit(
+                "edge.gateway.subscriptions.exclusive:Exclusive._wins",
+                "answer.holder is Holder.CLAIMANT",
+                "True",
+            )
+        ],
+        violates={Guarantee.SUBSCRIPTIONS},
+        needs=[{"exclusive_subscriptions"}],
+        seed=11,
+    ),
 }
