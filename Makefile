@@ -13,7 +13,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check lint types audit constraints format test test-integration test-system test-ci test-long test-hosts simulate docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts simulate docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -46,6 +46,10 @@ format: $(INSTALLED) ## Format the code and apply lint fixes
 
 test: $(INSTALLED)-test $(JARS) ## Before each commit: unit and property tests, and each main feature on a real stack
 	$(BIN)/python -m pytest --quiet -n $(WORKERS) --suite=quick --hypothesis-profile=quick $(PYTEST_ARGS)
+
+# CI gives it only the CPU that the other suites leave idle, so a test may have to wait for most of their run.
+test-simulation: $(INSTALLED) ## 200 seeds, and the live tests on the simulation
+	$(BIN)/python -m pytest --quiet -n 2 --timeout=3600 --suite=simulation tests/simulation $(PYTEST_ARGS)
 
 test-integration: $(INSTALLED) $(JARS) ## Every feature on real servers, and with other clients
 	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration $(PYTEST_ARGS)

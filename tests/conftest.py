@@ -24,14 +24,7 @@ from tests.cpu_times import CpuTimes
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.roles import edge_count, placements_of
 from tests.seeds import FULL_EXAMPLES
-from tests.sharing import (
-    BACKGROUND_TIMEOUT,
-    GroupScheduling,
-    changes_named_group,
-    in_start_order,
-    lower_priority,
-    runs_beside_sensitive_tests,
-)
+from tests.sharing import GroupScheduling, changes_named_group, in_start_order
 from tests.stacks import disposable_stack
 from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
 from tests.venues import VENUE_MARKS, runs_here
@@ -198,8 +191,6 @@ def pytest_collection_modifyitems(config, items):
             if suite_of(item) != "system":
                 item.add_marker(pytest.mark.flaky(reruns=0))
     items[:] = in_start_order(items)
-    for item in filter(runs_beside_sensitive_tests, items):
-        item.add_marker(pytest.mark.timeout(BACKGROUND_TIMEOUT), append=False)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -212,13 +203,6 @@ def pytest_collection():
         gc.freeze()
         gc.set_threshold(50_000, 20, 50)  # as in a gateway
         gc.enable()
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_setup(item):
-    """Before the fixtures, so that the processes which they start inherit the priority."""
-    if runs_beside_sensitive_tests(item):
-        lower_priority()
 
 
 @pytest.hookimpl(trylast=True)

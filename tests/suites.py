@@ -7,7 +7,7 @@ import re
 QUICK = "quick"
 HOSTS = "hosts"
 """Needs root and changes namespaces, so it runs only when `--suite` names it."""
-SUITES = (QUICK, "integration", "system", "long", HOSTS)
+SUITES = (QUICK, "integration", "simulation", "system", "long", HOSTS)
 """If a test has several marks, such as its module's and its own, the last of these counts."""
 
 _MODULE_MARK = re.compile(rf"^pytestmark = \[?\s*pytest\.mark\.({'|'.join(SUITES)})\b", re.MULTILINE)

@@ -36,8 +36,8 @@ REQUIRED = {
     "a chaos run that checks counted drops": (
         "tests/bench/chaos/test_run.py::test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail[small]"
     ),
-    "a reconnect storm": "tests/storm/test_storm.py",
-    "firmware for a fleet": "tests/sizes/test_firmware.py::test_an_image",
+    "a reconnect storm": "tests/storm/test_storm.py::test_all_devices",
+    "firmware for a fleet": "tests/storm/test_storm.py::test_an_image",
     "a long stop": "tests/ageing/test_holiday.py::test_nothing_is_repeated",
     "a slow Kafka": "tests/slow_kafka/",
     "Spark 3.5": "tests/packaging/test_spark_wheel.py::test_a_job_reads_and_writes",
@@ -52,6 +52,8 @@ REQUIRED = {
 def test_ci_runs_its_suites_whole_and_unconditionally(pytestconfig):
     script = (pytestconfig.rootpath / ".ci" / "run").read_text()
     assert re.findall(r"^make (test\S*) ", script, re.MULTILINE) == ["test", "test-ci"]
+    assert re.search(r"make \S+ check test-simulation' &\nbackground=\$!", script)
+    assert script.endswith('wait "$background"\n')
     assert not re.search(r"""["' ](-m|-k|--deselect|--ignore)\b|\bexit\b|\bSECONDS\b""", script)
     assert re.search(r"^make test .* --hypothesis-profile=seeded", script, re.MULTILINE), "all examples"
 

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 from collections import deque
 from random import Random
 from unittest.mock import Mock
 
 import pytest
 
-from admin.stack.wheel import SOURCE
 from tests.seeds import seeds
-from tests.sharing import BACKGROUND, GROUPS, SENSITIVE, GroupScheduling, group_of
+from tests.sharing import GROUPS, SENSITIVE, GroupScheduling, group_of
 
 
 def test_every_path_exists(pytestconfig):
@@ -44,7 +40,7 @@ class Worker:
 
 
 def run_in_random_order(tests, chance):
-    """The tests with their workers, in the order in which they finish."""
+    """The tests, in the order in which they finish."""
     workers = [Worker() for _ in range(3)]
     scheduler = GroupScheduling(Mock(getvalue=lambda _option: ["3*popen"]), Mock())
     for worker in workers:
@@ -54,35 +50,20 @@ def run_in_random_order(tests, chance):
     while ready := [worker for worker in workers if worker.can_run()]:
         worker = chance.choice(ready)
         index = worker.queue.popleft()
-        yield tests[index], worker
+        yield tests[index]
         scheduler.mark_test_complete(worker, index)
 
 
 @pytest.mark.parametrize("seed", seeds(100))
-def test_only_the_background_runs_beside_the_sensitive_groups(seed):
+def test_nothing_runs_beside_the_sensitive_groups(seed):
     chance = Random(seed)
 
     def tests_of(groups):
         return [f"{group}::test_{number}" for group in groups for number in range(chance.randint(1, 6))]
 
     ordinary = tests_of(f"tests/test_{number}.py" for number in range(chance.randint(3, 8)))
-    sensitive, background = tests_of(SENSITIVE), tests_of(BACKGROUND[: chance.randint(0, 2)])
-    tests = [*ordinary, *sensitive, *background]
-    finished = list(run_in_random_order(tests, chance))
+    sensitive = tests_of(SENSITIVE)
+    finished = list(run_in_random_order([*ordinary, *sensitive], chance))
 
-    assert sorted(test for test, _ in finished) == sorted(tests)
-    foreground = [test for test, _ in finished if test not in background]
-    assert foreground[len(ordinary) :] == sensitive
-    slowed_workers = set()
-    for test, worker in finished:
-        if test in background:
-            slowed_workers.add(worker)
-        else:
-            assert worker not in slowed_workers
-
-
-@pytest.mark.integration
-def test_a_worker_and_its_children_can_lower_their_priority():
-    program = "import os, tests.sharing; tests.sharing.lower_priority(); os.system('nice')"
-    niceness = int(subprocess.check_output([sys.executable, "-c", program], cwd=SOURCE))
-    assert niceness == min(os.nice(0) + 10, 19)
+    assert sorted(finished[: len(ordinary)]) == sorted(ordinary)
+    assert finished[len(ordinary) :] == sensitive

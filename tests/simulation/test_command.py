@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.simulation
 
 WITH_A_KILL = 41
 
@@ -53,6 +53,7 @@ def test_a_search_without_a_failure_counts_its_seeds(command):
         (("--minutes", 1, "--log", "unused"), "--log is for one seed"),
         (("--plant", "nothing"), "invalid choice: 'nothing'"),
         (("--minutes", 0), "--minutes must be above 0"),
+        (("--count", 1, "--with", "wils"), "no seed has wils"),
     ],
 )
 def test_a_wrong_argument_is_named(command, arguments, cause):

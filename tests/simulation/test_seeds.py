@@ -9,7 +9,7 @@ QUICK, IN_CI = 4, 200
 
 @pytest.mark.parametrize(
     "seed",
-    [*range(QUICK), *(pytest.param(seed, marks=pytest.mark.integration) for seed in range(QUICK, IN_CI))],
+    [*range(QUICK), *(pytest.param(seed, marks=pytest.mark.simulation) for seed in range(QUICK, IN_CI))],
 )
 def test_a_seed_keeps_the_guarantees(simulate, seed):
     result = simulate(seed)
@@ -23,7 +23,7 @@ class KnownFaultError(Exception):
     pass
 
 
-@pytest.mark.integration
+@pytest.mark.simulation
 @pytest.mark.xfail(
     raises=KnownFaultError, reason="a known fault; once it is fixed, delete it from known_faults.py"
 )

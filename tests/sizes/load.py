@@ -4,10 +4,12 @@ import asyncio
 import os
 import re
 import uuid
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from itertools import islice, product
 from pathlib import Path
+
+import uvloop
 
 from contracts.publish_record import MessageProperties, property_headers
 from edge.client import Client, ConnectionLostError
@@ -15,6 +17,7 @@ from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from kafkaio.clients import new_producer
+from stores import open_store
 
 KINDS = ("devices", "applications", "groups", "clean")
 HOOKS = """
@@ -229,3 +232,23 @@ class Run:
 
     def _echoed(self, message):
         self._echoes[message.payload].set()
+
+
+class StoredRun(Run):
+    """Its devices return only when the store has their queues."""
+
+    async def before_return(self):
+        queued = self.load.is_queued * self.load.devices * self.load.messages
+        with closing(open_store(self.stack.store)) as store:
+            while store.counts().messages < queued:  # noqa: ASYNC110 - the store has no event
+                await asyncio.sleep(1)
+
+
+def check_memory(stack, *loads):
+    at_start = peaks_mib(stack)
+    for load in loads:
+        uvloop.run(StoredRun(stack, load, stack.mqtt).check())
+        growth = {node: peak - at_start[node] for node, peak in peaks_mib(stack).items()}
+        print(f"{load}: grown by {growth} MiB")  # noqa: T201
+        assert restarted(stack) == []
+        assert max(growth.values()) <= GROWTH_MIB

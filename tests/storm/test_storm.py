@@ -1,4 +1,4 @@
-"""More impatient devices than a gateway can admit within their patience all get in, and harm nobody."""
+"""Fleets on one gateway: firmware for all, and more impatient devices than it can admit within their patience."""
 
 import asyncio
 import re
@@ -15,6 +15,7 @@ from bench.fleet.retrying import Retries
 from bench.fleet.storm import Storm, run_storm
 from bench.load.connections import allow_files
 from bench.load.process import ROOT
+from tests.sizes.load import Load, check_memory
 from tests.stacks import disposable_stack
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
@@ -50,15 +51,27 @@ async def watched_storm(port, metrics_url):
     return outcome, *await watching
 
 
-def test_all_devices_of_a_storm_get_in_and_connected_clients_are_unharmed(tmp_path):
+@pytest.fixture(scope="module")
+def stack(tmp_path_factory):
     # The gateway inherits the limit, and also holds sockets that were given up.
     allow_files(3 * STORM.devices)
-    with disposable_stack(StackOptions(tmp_path, gateways=1, default_partitions=1)) as stack:
-        outcome, passed, waiting = uvloop.run(watched_storm(stack.mqtt[0].port, stack.metrics["gw1"]))
-        restarts = stack.restarts("gw1")
+    options = StackOptions(tmp_path_factory.mktemp("fleet"), gateways=1, default_partitions=1)
+    with disposable_stack(options) as stack:
+        yield stack
+
+
+def test_an_image_reaches_700_devices(stack):
+    """First, because it measures the gateway's peak memory and the size of all logs (I24, I25)."""
+    check_memory(stack, Load(payload=1_000 << 10, devices=700, is_queued=True))
+    files = *stack.data.glob("kafka/**/0*.log"), *stack.data.glob("valkey/*/*")
+    assert sum(file.stat().st_size for file in files) < 35 << 20  # a twentieth of a copy for each
+
+
+def test_all_devices_of_a_storm_get_in_and_connected_clients_are_unharmed(stack):
+    outcome, passed, waiting = uvloop.run(watched_storm(stack.mqtt[0].port, stack.metrics["gw1"]))
 
     assert outcome.violations == [], outcome
     assert outcome.bystander.pings > outcome.bystander.outstanding_pings
-    assert restarts == 0
+    assert stack.restarts("gw1") == 0
     assert max(waiting) > 0
     assert all(map(any, pairwise(passed))), "a balancer removes a node after two failed checks"

@@ -42,7 +42,7 @@ def check_sessions(evidence: Evidence) -> Iterator[Case]:
 
 
 def check_wills(evidence: Evidence) -> Iterator[Case]:
-    """A will is published once, after any end but a DISCONNECT, and its delay. Persistent QoS 2 subscribers are the witnesses."""
+    """A will is published once, its delay after any end but a DISCONNECT. Persistent QoS 2 sessions are witnesses."""
     history = evidence.history
     connections = [(session.client, one) for session in history.sessions for one in session.connections]
     for witness in history.sessions:

@@ -21,6 +21,8 @@ MAIN_FEATURES = (
 )
 CONTRACT = "tests/simulation/kafka/test_contract.py"
 _PASSED = "PASSED "
+_OPTIONS = ("--tb=short", "--maxfail=5", "-rap", "--timeout=0")
+"""The calling test has the time limit."""
 
 
 def run(root, module, *arguments):
@@ -38,7 +40,7 @@ def run(root, module, *arguments):
 
 
 def passed_on_the_simulation(root, *arguments):
-    lines = run(root, "tests.simulation.live", "--tb=short", "--maxfail=5", "-rap", *arguments)
+    lines = run(root, "tests.simulation.live", *_OPTIONS, *arguments)
     return {line.removeprefix(_PASSED) for line in lines if line.startswith(_PASSED)}
 
 
@@ -52,8 +54,7 @@ def test_the_model_keeps_the_contract_and_the_main_features_work(pytestconfig):
         assert any(test.startswith(wanted) for test in passed), wanted
 
 
-@pytest.mark.integration
-@pytest.mark.timeout(1_200)  # about 700 cases, on a machine that also runs a stack
+@pytest.mark.simulation
 def test_every_live_test_passes_on_the_simulation_or_runs_on_a_real_stack(pytestconfig):
     root = pytestconfig.rootpath
     modules = modules_with_simulated_tests(root)
