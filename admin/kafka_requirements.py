@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 
 from contracts.consumer_groups import sessions_group
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
@@ -20,12 +20,15 @@ from kafkaio.admin.acls import (
 )
 from kafkaio.admin.topic_admin import TopicAdmin
 from kafkaio.clients import READER_GROUP
+from kafkaio.groups.members import GroupDescriber
 from kafkaio.metadata import NO_TOPIC_ID, Metadata
 from kafkaio.shared_clients import shared_clients
 
 OLDEST_KAFKA = "3.3"
-_SINCE_OLDEST = {"Fetch": 13, "DescribeLogDirs": 4}
-"""Versions of requests, because a broker does not tell its own. The second came with Kafka 3.3."""
+_WITH_TOPIC_IDS = 10
+"""The version of the Metadata request, because a broker does not tell its own."""
+_WITH_FREE_SPACE = 4
+"""That of DescribeLogDirs. It came with Kafka 3.3, but other brokers lack it too."""
 _TRANSACTIONS = ("InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn")
 _INTERNAL_TOPICS = {
     "__transaction_state": ("Transactions", "transaction.state.log.replication.factor"),
@@ -40,6 +43,7 @@ _REFUSED = {
     ),
 }
 """By topic setting: what depends on it, and the remedy."""
+_ATTEMPTS = 3
 _NO_LIMIT = (1 << 63) - 1
 _TIME_LIMITS = (
     "message.timestamp.difference.max.ms",
@@ -49,13 +53,38 @@ _TIME_LIMITS = (
 _SHORTEST_TIME_LIMIT_MS = 3_600_000  # Kafka 4's for the future. A record may also wait that long for a broker
 
 
-def cluster_problems(admin: TopicAdmin, names: KafkaTopics, topics: Sequence[KafkaTopic]) -> Iterator[str]:
-    """One line for each unmet requirement, with its remedy. `topics` are the needed ones, as they would be created."""
-    versions, settings, present = admin.api_versions(), admin.broker_settings(), set(admin.names())
-    if any(versions.get(request, -1) < version for request, version in _SINCE_OLDEST.items()):
+def missing_requests(admin: TopicAdmin) -> Iterator[str]:
+    """Those of the `cluster_problems` that any cluster reveals, however few requests it has."""
+    versions = admin.api_versions()
+    if versions.get("Metadata", -1) < _WITH_TOPIC_IDS:
         yield f"Version: the brokers are older than Kafka {OLDEST_KAFKA}, or lack its requests: upgrade them."
     if not all(request in versions for request in _TRANSACTIONS):
         yield "Transactions: the cluster has none: use another cluster, or a tier of the service that has them."
+    if "DescribeConfigs" not in versions:
+        yield "Settings: the cluster does not describe its topics, so their compaction is unknown: use another cluster."
+
+
+def version_warnings(admin: TopicAdmin) -> Iterator[str]:
+    """What a cluster lacks that only some features need."""
+    if admin.api_versions().get("DescribeLogDirs", -1) < _WITH_FREE_SPACE:
+        yield (
+            "Disk: the brokers do not tell their free space, so there is no forecast of a full disk. If they are Apache"
+            f" Kafka, they are older than {OLDEST_KAFKA}, the oldest version that is tested."
+        )
+
+
+def group_problems(kafka: KafkaConnection, names: KafkaTopics) -> Iterator[str]:
+    """A coordinator starts only if it can describe its group."""
+    with closing(GroupDescriber(kafka, sessions_group(names.prefix), names.session_requests)) as describer:
+        if all(describer.describe() is None for _ in range(_ATTEMPTS)):
+            yield "Groups: the cluster does not describe consumer groups: check that every broker is reachable."
+
+
+def cluster_problems(admin: TopicAdmin, names: KafkaTopics, topics: Sequence[KafkaTopic]) -> Iterator[str]:
+    """One line for each unmet requirement, with its remedy. `topics` are the needed ones, as they would be created."""
+    settings, present = admin.broker_settings(), set(admin.names())
+    if lacking := list(missing_requests(admin)):
+        yield from lacking
     elif too_few_brokers := list(_of_internal_topics(settings, present)):
         yield from too_few_brokers
     elif (error := transaction_error(admin.connection, f"{names.prefix}.")) and not is_denied(error):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from admin.kafka_topics import Difference, compare
 from contracts.kafka_topics import (
+    COMPRESSION,
     MARKER_TOPICS,
     MIN_IN_SYNC,
     SAFE_IN_SYNC,
@@ -29,7 +30,7 @@ from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""
 REPLICATION = "replication factor"
-ADVISORY = frozenset({"segment.bytes", SEGMENT_AGE, REPLICATION, MIN_IN_SYNC, UNCLEAN_ELECTION})
+ADVISORY = frozenset({"segment.bytes", SEGMENT_AGE, REPLICATION, MIN_IN_SYNC, UNCLEAN_ELECTION, COMPRESSION})
 
 
 def is_advisory(difference: Difference) -> bool:

@@ -55,6 +55,9 @@ _MARKERS = _COMPACTED | {"delete.retention.ms": str(MARKER_RETENTION_MS)}
 # Downlinks are read immediately or never, so an hour is ample.
 _DOWNLINK = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(_HOUR_MS)}
 _INTAKE = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(7 * _DAY_MS)}
+COMPRESSION = "compression.type"
+# An edge compresses for its link. A fetch is bounded in stored bytes, so the broker has to expand them (I24).
+_UPLINK = _INTAKE | {COMPRESSION: "uncompressed"}
 
 
 @dataclass(frozen=True)
@@ -351,7 +354,7 @@ class KafkaTopics(MessageTopics):
         return [
             *self.of_node(node),
             KafkaTopic(self.events(node), 1, dict(_DOWNLINK)),
-            KafkaTopic(self.uplink(node), 1, dict(_INTAKE)),
+            KafkaTopic(self.uplink(node), 1, dict(_UPLINK)),
         ]
 
     def of_hook_failures(self) -> KafkaTopic:

@@ -64,6 +64,11 @@ class Overflow:
         return OverflowMark(self.last, self.total)
 
     @property
+    def finished(self) -> int:
+        """How many of them are acknowledged or dropped."""
+        return self.total - self.unsettled
+
+    @property
     def offsets(self) -> range:
         """Where the log has the trimmed messages."""
         return range(self.first, self.last + 1)

@@ -12,7 +12,7 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 from json.encoder import encode_basestring
@@ -20,7 +20,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from contracts import json_text
+from contracts import json_text, publish_record
 from contracts.overflow import NO_SETTLEMENT, Settlement
 from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from contracts.retained_record import is_copy
@@ -245,31 +245,79 @@ def is_shared(message: Message) -> bool:
     return bool(_group_of(message.filter))
 
 
+def is_below_qos_2(message: Message, groups_below_2: Container[str]) -> bool:
+    """Whether a delivery may be repeated, given the groups that its member has subscribed to at QoS 0 or 1."""
+    try:
+        return message.filter in groups_below_2 or publish_record.decode(b"", b"", message.headers).qos < 2
+    except RecordError:
+        return False
+
+
+class UnfinishedMessages:
+    """Finds the wanted messages within some offsets that still need a PUBLISH. It keeps nine bytes for each."""
+
+    def __init__(self, offsets: range, is_wanted: Callable[[Message], bool]) -> None:
+        self._range, self._is_wanted = offsets, is_wanted
+        self._found, self._is_open = array("q"), bytearray()
+        self._open_count = 0
+        self._repeats = Repeats()
+
+    @property
+    def offsets(self) -> Sequence[int]:
+        """Theirs, ascending."""
+        return array("q", compress(self._found, self._is_open))
+
+    def take(self, record: Message | Event) -> bool:
+        """Apply their client's next record. Returns True once no later record can change the result."""
+        if isinstance(record, Message):
+            self._add(record)
+        elif record.kind is EventKind.CLEARED:
+            self._clear()
+        elif record.kind in ACKNOWLEDGEMENTS:
+            self._finish(record.offsets)
+        return not self._open_count and record.offset >= self._range.stop - 1
+
+    def _add(self, message: Message) -> None:
+        if message.offset not in self._range or not self._is_wanted(message):
+            return
+        identity = message.source_partition, message.source_offset, message.client_id, message.filter
+        if not self._repeats.is_repeat(*identity):
+            self._found.append(message.offset)
+            self._is_open.append(True)
+            self._open_count += 1
+
+    def _clear(self) -> None:
+        self._is_open, self._open_count = bytearray(len(self._found)), 0
+
+    def _finish(self, offsets: Iterable[int]) -> None:
+        for offset in offsets:
+            index = bisect_left(self._found, offset)
+            if index < len(self._found) and self._found[index] == offset and self._is_open[index]:
+                self._is_open[index] = False
+                self._open_count -= 1
+
+
+class ClearedMessages(UnfinishedMessages):
+    """Finds those that a `cleared` event has removed from the queue, and that nobody has finished since."""
+
+    _cleared_count = 0
+
+    @property
+    def offsets(self) -> Sequence[int]:
+        """Theirs, ascending."""
+        return array("q", compress(self._found[: self._cleared_count], self._is_open))
+
+    def _clear(self) -> None:
+        self._cleared_count = len(self._found)
+
+
 def unfinished_in(
     records: Iterable[Message | Event], offsets: range, is_wanted: Callable[[Message], bool]
 ) -> Sequence[int]:
-    """The ascending offsets within a range at which one client's records have a wanted message that needs a PUBLISH.
-
-    It takes nine bytes for each message in the range, and stops reading once none is left.
-    """
-    found, is_open, left, repeats = array("q"), bytearray(), 0, Repeats()
-    for record in records:
-        if isinstance(record, Message):
-            identity = record.source_partition, record.source_offset, record.client_id, record.filter
-            if record.offset in offsets and is_wanted(record) and not repeats.is_repeat(*identity):
-                found.append(record.offset)
-                is_open.append(True)
-                left += 1
-        elif record.kind is EventKind.CLEARED:
-            is_open, left = bytearray(len(found)), 0
-        elif record.kind in ACKNOWLEDGEMENTS:
-            for offset in record.offsets:
-                index = bisect_left(found, offset)
-                if index < len(found) and found[index] == offset and is_open[index]:
-                    is_open[index], left = False, left - 1
-        if not left and record.offset >= offsets.stop - 1:
-            break
-    return array("q", compress(found, is_open))
+    """The `UnfinishedMessages` of one client's records. It stops reading once none is left."""
+    found = UnfinishedMessages(offsets, is_wanted)
+    any(map(found.take, records))
+    return found.offsets
 
 
 @dataclass(slots=True)

@@ -88,8 +88,8 @@ class ReturnPart:
 class PendingReturn:
     """Messages in a client's queue that its owner has yet to return to their share groups. It can outlive the session.
 
-    Until then, a DEVICE's are still in its session, unless that has ended. An APPLICATION's are not,
-    although its Kafka topic has them.
+    Until then, a DEVICE's are still in its queue. An APPLICATION's have left its session, although
+    its Kafka topic has them.
     """
 
     connection: str
@@ -105,8 +105,9 @@ class PendingReturn:
     below_qos_2: tuple[str, ...] = ()
     """The groups that the client had subscribed to at QoS 0 or 1."""
     has_ended: bool = False
-    """Whether it is what an ended session has left: an APPLICATION's queue, or what the store had trimmed from a
-    DEVICE's. The messages that do not return are counted as dropped."""
+    """Whether it is what an ended session has left. The messages that do not return are counted as dropped.
+
+    A DEVICE's whole queue is cleared afterwards. With an `end`, it returns only what has been cleared already."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -54,8 +54,8 @@ class Coordinator:
         self.config, self.counters, self._on_fatal = config, context.counters, on_fatal
         self._clock = ClockWatch(context.kafka, context.topics)
         self._settings = SettingsCheck(context)
-        self.forwarding = ForwardingService(context)
         subscriptions = self.subscriptions = SubscriptionService(context)
+        self.forwarding = ForwardingService(context, subscriptions.groups)
         self.retained = RetainedService(context, lambda: subscriptions.tail.positions)
         publishing = self.publishing = PublishingService(context, subscriptions, self.retained)
         self.delayed = DelayedService(context, publishing)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
@@ -35,6 +35,8 @@ from sluicemq.kafka.errors import KafkaConfigError, KafkaNotReadyError
 from sluicemq.kafka.timeouts import START_SECONDS
 
 log = logging.getLogger(__name__)
+
+_MOST_CHANGES = 5_000
 
 T = TypeVar("T")
 
@@ -156,7 +158,22 @@ def create_topics(
             packet_bytes = packet_limit(int(str(limit.value)))
             wanted = {name: sized_for(topic, packet_bytes) for name, topic in wanted.items()}
     new = [overrides.apply(replace(topic, config=inherited | topic.config)) for topic in wanted.values()]
-    requests.create(new, replication)
+    for some in in_requests(new, lambda topic: 1 + topic.partitions + len(topic.config)):
+        requests.create(some, replication)
+
+
+def in_requests(items: Iterable[T], changes_of: Callable[[T], int] = lambda _item: 1) -> Iterator[list[T]]:
+    """Divide the items of an administrative request, because Kafka's controller refuses over 10,000 changes in one."""
+    request: list[T] = []
+    changes = 0
+    for item in items:
+        if request and changes + changes_of(item) > _MOST_CHANGES:
+            yield request
+            request, changes = [], 0
+        request.append(item)
+        changes += changes_of(item)
+    if request:
+        yield request
 
 
 def check_cleanup_policies(kafka: Kafka, topics: KafkaTopics) -> None:

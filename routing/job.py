@@ -110,6 +110,7 @@ class Settings:
     rollover: str = "seamless"
     hooks_file: Path | None = None
     telemetry: TelemetrySettings = field(default_factory=TelemetrySettings)
+    watches_disk: bool = field(default=True, kw_only=True)
     router_id: str | None = None
 
     @property
@@ -166,6 +167,12 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         help="local directory for snapshots of the subscription table",
     )
     parser.add_argument(
+        "--no-disk-forecast",
+        dest="watches_disk",
+        action="store_false",
+        help="do not watch Kafka's disks, for brokers that keep their data elsewhere, such as AutoMQ",
+    )
+    parser.add_argument(
         "--rollover",
         choices=("seamless", "pause"),
         default="seamless",
@@ -199,6 +206,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         hooks_file=given.hooks,
         telemetry=parsed_telemetry(parser, given),
         router_id=given.router_id,
+        watches_disk=given.watches_disk,
     )
 
 
@@ -415,7 +423,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         with (
             forwarding_sigterm(spark, supervisor.stop),
-            observed(supervisor, jvm, settings.trigger, settings.telemetry.listen, settings.router_id),
+            observed(
+                supervisor,
+                jvm,
+                settings.trigger,
+                settings.telemetry.listen,
+                settings.router_id,
+                watches_disk=settings.watches_disk,
+            ),
         ):
             supervisor.run()
             if jvm.is_gone:

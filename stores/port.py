@@ -180,13 +180,14 @@ class Store(Protocol):
         """Delete the messages that are `cleared` or `deleted` further on in the log; the position does not move.
 
         Works on a full store. Readers get the same backlog, since they apply the rest of the log themselves.
+        The messages' bodies stay until a `sweep`.
         """
         ...
 
-    def sweep(self, partition: int) -> None:
-        """Delete bodies (`stores.bodies`) that no message uses any more. If there are many, each call checks some.
+    def sweep(self, partition: int, *, is_thorough: bool = False) -> None:
+        """Delete bodies (`stores.bodies`) that no message uses any more. It works on a full store.
 
-        Works on a full store. `release` and `drop_expired` check all of them.
+        Each call checks a few hundred, unless it `is_thorough`. `drop_expired` checks all of them too.
         """
         ...
 

@@ -161,12 +161,14 @@ class RedisStore(Store):
         if keys:
             with self._translating_errors():
                 self._issued(self._client.eval(_RELEASE, len(keys), *keys, *arguments))
-                self._sweeper.sweep_all(partition, all_holders=False)
 
     @override
-    def sweep(self, partition: int) -> None:
+    def sweep(self, partition: int, *, is_thorough: bool = False) -> None:
         with self._translating_errors():
-            self._sweeper.sweep_some(partition)
+            if is_thorough:
+                self._sweeper.sweep_all(partition, all_holders=False)
+            else:
+                self._sweeper.sweep_some(partition)
 
     @override
     def misconfiguration(self) -> str | None:

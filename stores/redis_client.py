@@ -78,6 +78,8 @@ def reason(error: Exception) -> str:
     line = (str(error).splitlines() or [type(error).__name__])[0]
     if "IP address mismatch" in line:
         line += "; use host names in the URL and have the servers announce them (docs/persistence.md#redis-over-tls)"
+    elif "TTL exhausted" in line or "rehashing of slot" in line:
+        line += " The cluster may be moving this partition's slot; that ends with the reshard, and nothing is lost"
     return line
 
 

@@ -39,6 +39,7 @@ _OTHERS = (
 )
 _NEW_SYNTAX = "XRANGE key (1 +"
 """Came with `XTRIM MINID` in Redis 6.2. An older XTRIM accepts any arguments for a key that does not exist."""
+_MANY_ARGUMENTS = 10_000
 _PARTITIONS = 1_024  # enough hash tags to reach every node of a cluster that has a partition
 
 
@@ -61,6 +62,11 @@ def unmet_requirement(client: Any, key_of: Callable[[int], str], *, writes: bool
                 f"it denies or lacks {', '.join(denied)} for the keys {key.partition(':')[0]}:*; "
                 "give its user the ACL rule in docs/persistence.md#redis-requirements"
             )
+        if writes and (error := _long_request_error(server, key)):
+            return (
+                f"it refuses a request with {_MANY_ARGUMENTS:,} arguments ({error}), and a batch can have ten times as"
+                " many; ElastiCache Serverless has such a limit: use a node-based cluster, or PostgreSQL"
+            )
     return None
 
 
@@ -80,6 +86,13 @@ def _error(server: Any, command: str, key: str) -> Exception | None:
     except redis.ResponseError as error:
         return error
     return None
+
+
+def _long_request_error(server: Any, key: str) -> Exception | None:
+    """Only an error that the same script does not get with few arguments."""
+    script = "EVAL return 1 key"
+    error = _error(server, script + " x" * _MANY_ARGUMENTS, key)
+    return None if error is None or _error(server, script, key) else error
 
 
 def _transaction_error(server: Any) -> Exception | None:

@@ -50,6 +50,7 @@ from stores.port import (
 from stores.sql_counts import count_below
 from stores.sql_limit import QueueLimit, overflow_of
 from stores.sql_pages import read_page, read_queues
+from stores.sql_sweep import Sweeper
 from stores.tables import BODIES, MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
 from telemetry.drop_ranking import KEPT, DropRanking
 
@@ -70,6 +71,7 @@ class SqlStore(Store):
         self._engine = engine
         self._reader = sql_engine.reading(engine)
         self._writer = sql_engine.writing(engine)
+        self._sweeper = Sweeper(self._reader, self._writer)
         self._shown_url = shown_url
         self._limits = limits
         self._clock = clock
@@ -143,23 +145,14 @@ class SqlStore(Store):
         with self._translating_errors(), self._writer.begin() as connection:
             _lock_position(connection, partition)
             self._write_events(connection, partition, deletions)
-        self.sweep(partition)
 
     @override
-    def sweep(self, partition: int) -> None:
-        is_unused = BODIES.c.kafka_partition == partition
-        for digest in (MESSAGES.c.headers_digest, MESSAGES.c.value_digest):
-            users = select(digest).where(digest == BODIES.c.digest, MESSAGES.c.kafka_partition == partition)
-            is_unused &= (
-                users.limit(1).scalar_subquery().is_(None)
-            )  # NOT EXISTS could become a scan of all messages
+    def sweep(self, partition: int, *, is_thorough: bool = False) -> None:
         with self._translating_errors():
-            with self._reader.begin() as connection:
-                if connection.scalar(select(BODIES.c.digest).where(is_unused).limit(1)) is None:
-                    return
-            with self._writer.begin() as connection:
-                _lock_position(connection, partition)  # so that no batch begins to use one meanwhile
-                connection.execute(delete(BODIES).where(is_unused))
+            if is_thorough:
+                self._sweeper.sweep_all(partition)
+            else:
+                self._sweeper.sweep_some(partition)
 
     @override
     def misconfiguration(self) -> str | None:
@@ -233,7 +226,7 @@ class SqlStore(Store):
             partitions = connection.scalars(select(BODIES.c.kafka_partition).distinct()).all()
         self.drops.extend((name, "ttl", count) for name, count in most)
         for partition in partitions:
-            self.sweep(partition)
+            self.sweep(partition, is_thorough=True)
         return deleted
 
     @override

@@ -67,9 +67,9 @@ class QueueLimit:
             finished = later + self._count_trimmed(client_id, overflow, offsets - after_mark)
             if changes.cleared is None:
                 rest, count = overflow.settled(finished, changes.settlement, later)
-            else:  # the session's owner returns shared messages to their groups
+            else:  # Its owner has acknowledged the shared messages that have returned to their groups.
                 ended = overflow.settled(finished, changes.settlement._replace(dropped=overflow.mark))
-                rest, count = None, 0 if overflow.shared else ended[1]
+                rest, count = None, ended[1]
             dropped[client_id] = count
             if rest is None:
                 over.append({"client": client_id})

@@ -225,11 +225,8 @@ local function trim(queue, messages, expiries)
   end
 end
 
--- The session's owner returns the shared messages of an overflow to their groups.
+-- The session's owner has acknowledged the shared messages that have returned to their groups.
 local function clear_overflow(queue)
-  if queue.overflow.shared_from then
-    queue.overflow.unsettled = 0
-  end
   queue.dropped, queue.loaded = queue.overflow, queue.overflow
   settle(queue)
   queue.dropped, queue.finished = {last = -1}, 0 -- nothing is left to settle

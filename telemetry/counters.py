@@ -143,6 +143,8 @@ class Counters:
     """Unacknowledged messages of APPLICATION sessions that have ended. The sink counts those of DEVICEs."""
     dropped_retention: int = 0
     """Records of an APPLICATION's Kafka topic that retention deleted before the client got them."""
+    deliveries_stalled: int = 0
+    """Times that a client's deliveries have stopped for an acknowledgement that it has not sent."""
     disconnected_slow: int = 0
     """Clients disconnected because their queue of QoS 1 and 2 messages overflowed."""
     uplink_records: int = 0

@@ -16,11 +16,17 @@ from admin.backup.logs import Logs
 from admin.errors import AdminError
 from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PartitionFold, Position, has_offset, is_shared, unfinished_in
+from contracts.persisted_log import (
+    ClearedMessages,
+    PartitionFold,
+    Position,
+    has_offset,
+    is_shared,
+    unfinished_in,
+)
 from contracts.persisted_record import Event, EventKind, Message, memory_of
 from contracts.shared_record import is_group
 from coordinator.forwarding.backlogs import stored_or_logged
-from coordinator.sessions.releases import stranded
 from stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _FOLDED_BYTES = 16 << 20
@@ -68,7 +74,9 @@ class PersistedQueues:
 
         def records() -> Iterator[tuple[int, bytes, Headers]]:
             shared = stored.trimmed
-            trimmed = self.trimmed(key, range(max(shared.start, wanted.start), min(shared.stop, wanted.stop)))
+            trimmed = self._trimmed(
+                key, range(max(shared.start, wanted.start), min(shared.stop, wanted.stop))
+            )
             older = merge(
                 ((one.offset, one.value, list(one.headers)) for one in trimmed),
                 self._stored(key, stored),
@@ -88,7 +96,7 @@ class PersistedQueues:
 
         return messages(), received
 
-    def trimmed(self, key: str, offsets: range) -> Iterator[Message]:
+    def _trimmed(self, key: str, offsets: range) -> Iterator[Message]:
         """A member's unfinished shared messages at offsets that the store's limit has trimmed, cleared or not."""
         if not offsets:
             return
@@ -103,13 +111,24 @@ class PersistedQueues:
         wanted = unfinished_in(
             records(max(position.next_offset if position else 0, offsets.stop)), offsets, is_shared
         )
-        messages = (one for one in records(offsets.stop) if isinstance(one, Message))
-        yield from (one for one in messages if has_offset(wanted, one.offset))
+        yield from _messages_at(wanted, records(offsets.stop))
 
-    def clear(self, key: str) -> None:
-        """Keep a queue that was taken from the client's next session."""
+    def take_ended(self, key: str) -> Iterator[Message]:
+        """The messages of a session that has ended. The client's next session does not get them."""
+        yield from self.take(key)[0]
         self._cleared[key] = self._stored_to[self._partition(key)]
         self._received.pop(key, None)
+
+    def cleared(self, key: str, offsets: range) -> Iterator[Message]:
+        """A member's unfinished shared messages at some offsets, as far as a session's end has cleared them."""
+        topic, partition = self._logs.topics.persisted, self._partition(key)
+
+        def records(end: int) -> Iterator[Message | Event]:
+            found = self._logs.queue_records(topic, partition, offsets.start, end)
+            return (record for record in found if record.client_id == key)
+
+        wanted = _cleared_in(records(self._logs.offsets.end(topic, partition)), offsets)
+        yield from _messages_at(wanted, records(offsets.stop))
 
     def follow_shares(self, *, with_removals: bool) -> None:
         """Read on to the log's present end, for share groups' messages."""
@@ -134,7 +153,8 @@ class PersistedQueues:
                 if one.client_id in late and (isinstance(one, Event) or one.offset in late[one.client_id]):
                     found[one.client_id].append(one)
         for key, offsets in late.items():
-            yield from stranded(offsets, found[key], has_queue=True)
+            cleared = _cleared_in(found[key], range(min(offsets), max(offsets) + 1))
+            yield from _messages_at(cleared, found[key])
 
     def _partition(self, key: str) -> int:
         return partition_of(persisted_record.encode_key(key), len(self._stored_to))
@@ -208,6 +228,17 @@ class PersistedQueues:
             )
             scratch.executemany("INSERT INTO tail VALUES (?, ?, ?)", added)
         return batch.position
+
+
+def _cleared_in(records: Iterable[Message | Event], offsets: range) -> Sequence[int]:
+    found = ClearedMessages(offsets, is_shared)
+    any(map(found.take, records))
+    return found.offsets
+
+
+def _messages_at(offsets: Sequence[int], records: Iterable[Message | Event]) -> Iterator[Message]:
+    messages = (record for record in records if isinstance(record, Message))
+    return (message for message in messages if has_offset(offsets, message.offset))
 
 
 def _decoded(key: str, records: Iterable[tuple[int, bytes, Headers]]) -> Iterator[Message]:

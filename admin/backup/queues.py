@@ -13,14 +13,12 @@ from admin.backup.logs import Logs
 from admin.backup.persisted import PersistedQueues
 from admin.backup.sessions import Returning, StoredSession, read_sessions
 from contracts.application_progress import Progress, unfinished
-from contracts.persisted_log import Repeats
+from contracts.persisted_log import Repeats, is_below_qos_2
 from contracts.persisted_record import Message
 from contracts.publish_record import ROUTES_VERSION
 from contracts.routed_record import includes
 from contracts.session_event import APPLICATION, Subscription
 from contracts.shared_record import is_group
-from coordinator.sessions.effects import Release
-from coordinator.sessions.releases import is_below_qos_2, returned_of
 from sluicemq.formats import headers as h
 from sluicemq.formats.topics import matches
 from stores.port import Store
@@ -47,23 +45,18 @@ class Queues:
         for one in self._prefetching(read_sessions(self._logs, now_ms)):
             if isinstance(one, StoredSession):
                 yield from self._of_session(one, now_ms)
-            elif isinstance(one, Returning):
+            else:
                 is_application = one.pending.client_type == APPLICATION
                 (self._application_groups if is_application else self._device_groups).add(
                     self._returning(one)
                 )
-            else:
-                self._device_groups.add(returned_of(one, self._persisted.take(one.client_id)[0]))
-                self._persisted.clear(one.client_id)
 
     def of_groups(self) -> Iterator[Entry]:
         """The shared-subscription topics, and the groups with the messages that no saved session has."""
         yield from self._device_groups.entries()
         yield from self._application_groups.entries()
 
-    def _prefetching(
-        self, found: Iterator[StoredSession | Release | Returning]
-    ) -> Iterator[StoredSession | Release | Returning]:
+    def _prefetching(self, found: Iterator[StoredSession | Returning]) -> Iterator[StoredSession | Returning]:
         while some := list(islice(found, _PER_READ)):
             self._persisted.prefetch(one.client_id for one in some if isinstance(one, StoredSession))
             yield from some
@@ -112,10 +105,12 @@ class Queues:
         pending, sent = returning.pending, set(returning.pending.sent)
         if pending.client_type == APPLICATION:
             queue = self._unfinished(returning.client_id, pending.progress, pending.end)
+        elif pending.end is None:
+            queue = self._persisted.take_ended(returning.client_id)
         else:
-            queue = self._persisted.trimmed(
-                returning.client_id, range(pending.progress.floor, pending.end or 0)
-            )
+            cleared = self._persisted.cleared(returning.client_id, range(pending.progress.floor, pending.end))
+            is_unfinished = unfinished(pending.progress)
+            queue = (message for message in cleared if is_unfinished(message.offset, message.filter))
         for one in queue:
             was_sent = pending.is_sent_unknown or one.offset in sent
             if is_group(one.filter) and (not was_sent or is_below_qos_2(one, pending.below_qos_2)):

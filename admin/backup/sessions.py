@@ -33,7 +33,7 @@ from contracts.session_record import (
     SessionRecord,
     StoredWill,
 )
-from coordinator.sessions.effects import Release, Store
+from coordinator.sessions.effects import Store
 from coordinator.sessions.ownership import Ownership
 from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
@@ -119,7 +119,7 @@ class Returning:
     pending: PendingReturn
 
 
-def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession | Release | Returning]:
+def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession | Returning]:
     """The sessions that outlive their connections, and what the owners have yet to return to share groups.
 
     An expired session counts until its owner has ended it. One partition is in memory at a time.
@@ -128,10 +128,9 @@ def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession | Release |
     for partition in logs.ends(logs.topics.sessions):
         sessions = _Partition(logs, partition, now_ms)
         for client_id, event in _events(logs, partition, applied):
-            if not isinstance(
-                event, ConnectRequested | CommandGiven
-            ):  # nobody was told that these took effect
-                yield from sessions.apply(client_id, event)
+            # Nobody was told that the first two took effect, and `queued_late` finds the third.
+            if not isinstance(event, ConnectRequested | CommandGiven | QueuedLate):
+                sessions.apply(client_id, event)
         yield from sessions.take_all()
 
 
@@ -176,7 +175,7 @@ class _Partition:
                     if not clients[client_id]:
                         del clients[client_id]
 
-    def apply(self, client_id: str, event: SessionEvent) -> Iterator[Release]:
+    def apply(self, client_id: str, event: SessionEvent) -> None:
         parts = self._clients[client_id]
         if client_id not in self._loaded:
             self._loaded.add(client_id)
@@ -185,17 +184,15 @@ class _Partition:
         for effect in self._owner.apply(client_id, event, self._now_ms):
             if isinstance(effect, Store):
                 parts[session_record.decode_key(effect.key)[1]] = effect.record
-            elif isinstance(effect, Release):
-                yield effect
 
-    def take_all(self) -> Iterator[StoredSession | Release | Returning]:
+    def take_all(self) -> Iterator[StoredSession | Returning]:
         for client_id in list(self._clients):
             record = self._clients[client_id].get(None)
             session = record if isinstance(record, SessionRecord) else None
             if session and (session.is_cleared or not session.expiry):
                 if session.is_persistent:  # it ends with its connection, as on a lost node
                     lost = ConnectionEnded(session.node, "", session.connection, None, self._now_ms)
-                    yield from self.apply(client_id, lost)
+                    self.apply(client_id, lost)
                 session = None
             parts = [
                 one

@@ -25,7 +25,13 @@ from admin.cli.topic_acls import acls
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_errors import admin_errors
-from admin.kafka_requirements import access_warnings, cluster_problems
+from admin.kafka_requirements import (
+    access_warnings,
+    cluster_problems,
+    group_problems,
+    missing_requests,
+    version_warnings,
+)
 from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
 from admin.topic_ordering import establish_rules, require_rules
@@ -181,13 +187,17 @@ def check(
     rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
     counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
+        admin = administration.admin
+        if lacking := list(missing_requests(admin)):  # The other checks would need them.
+            notify(*lacking)
+            raise typer.Exit(1)
         topics = _shared_topics(administration, names, counts, devices) + node_topics
         audit = _audit(administration, names, replication_factor, max_packet_size)
         if names.states in audit.found:
             notify(_rules_line(administration, names, rules))
         planned = [administration.overrides.apply(sized_for(one, audit.packet_bytes)) for one in topics]
-        problems = list(cluster_problems(administration.admin, names, planned))
-        warnings = [f"Warning: {one}" for one in access_warnings(administration.admin, names)]
+        problems = [*cluster_problems(admin, names, planned), *group_problems(admin.connection, names)]
+        warnings = [f"Warning: {text}" for text in (*version_warnings(admin), *access_warnings(admin, names))]
     if differences := audit.differences(topics):
         _print(differences)
         notify(*_remedies(names, differences))

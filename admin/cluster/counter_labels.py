@@ -14,6 +14,7 @@ LABELS = {
     "unauthorized": "Clients rejected: blocked or unauthenticated",
     "takeovers": "Clients disconnected: taken over",
     "protocol_errors": "Clients disconnected: protocol error",
+    "deliveries_stalled": "Deliveries stalled: client does not acknowledge",
     "disconnected_slow": "Clients disconnected: queue full",
     "bytes_received": "Bytes received from clients",
     "bytes_sent": "Bytes sent to clients",

@@ -38,8 +38,8 @@ class TopicInfo:
     partitions: int
     """0 if the topic is missing."""
     replicas: int
-    size_bytes: int
-    """The size of one replica."""
+    size_bytes: int | None
+    """The size of one replica; null if the cluster does not tell."""
     records: int
     """End minus start offsets; an upper bound for compacted or transactional topics."""
     retention_ms: int | None
@@ -89,7 +89,7 @@ class TopicList:
                     role=self.role(name),
                     partitions=len(partitions),
                     replicas=max((len(one["replica_nodes"]) for one in partitions), default=0),
-                    size_bytes=sizes.get(name, 0),
+                    size_bytes=sizes.get(name) if partitions else 0,
                     records=sum(end - first for (topic, _), (first, end) in bounds.items() if topic == name),
                     retention_ms=_number(configs.get(name, {}).get("retention.ms")),
                     is_compacted="compact" in configs.get(name, {}).get("cleanup.policy", ""),

@@ -15,7 +15,7 @@ from admin.stack.supervisor import Part
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_marker_retention, shared_topics
 from admin.topic_ordering import establish_rules
 from admin.topic_repair import apply_settings, retention_effects
-from contracts.kafka_topics import KafkaTopics
+from contracts.kafka_topics import COMPRESSION, KafkaTopics
 from contracts.ordering import OrderingRules
 from contracts.record_sizes import (
     RECORD_LIMIT,
@@ -130,6 +130,8 @@ class StackKafka:
 def _is_automatic(audit: TopicAudit, topic: str, setting: str) -> bool:
     if setting in audit.overrides.of(topic) or is_marker_retention(topic, setting):
         return True
+    if setting == COMPRESSION:
+        return setting not in audit.found[topic].config
     if setting == SEGMENT_AGE:  # it follows the retention, which stays unless one is given
         return RETENTION in audit.overrides.of(topic) or setting not in audit.found[topic].config
     if setting not in (RECORD_LIMIT, SEGMENT_LIMIT):

@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-import threading
 from array import array
 from bisect import bisect_right
-from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
+from contracts.overflow import Overflow
 from contracts.partitioner import partition_of
-from contracts.persisted_log import has_offset, is_shared, unfinished_in
-from contracts.persisted_record import Event, EventKind, Message, encode_key
+from contracts.persisted_log import has_offset, is_shared
+from contracts.persisted_record import Message, encode_key
+from coordinator.forwarding import searches
 from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
 from stores.port import PAGE_BYTES, ClientBacklog, Store
+
+_OFFSET_BYTES = 24  # in the three lists of a queue
+_PER_READ = 32  # keys in one request, during which Redis serves nobody else
 
 
 class Queue(NamedTuple):
@@ -24,61 +27,67 @@ class Queue(NamedTuple):
 
     messages: list[Message]
     """The first page, in offset order."""
-    trimmed: range
-    """Where the log can have further shared messages of a member, which the store's limit has trimmed."""
-    unread: Sequence[int] = ()
-    """The ascending offsets of the messages after that page."""
-    unread_shared: Sequence[int] = ()
+    offsets: Sequence[int]
+    """Of all messages, ascending."""
+    shared: Sequence[int]
     """In a member's queue, those of them that come from a share group."""
+    overflow: Overflow | None = None
+    """What the store's limit has trimmed. The log may still have it."""
 
 
 class Backlogs:
-    """Blocking reads, for a share group's parked messages and for those that a member returns."""
+    """Blocking reads, for a share group's parked messages and for those that a member returns.
+
+    Any thread may call it. Its methods raise `KafkaException` if Kafka does not answer or the read was cancelled, and
+    `StoreUnavailableError` if the store does not answer.
+    """
 
     def __init__(self, store: Store, ranges: OffsetRangeReader, partitions: int) -> None:
         self._store, self._ranges, self._partitions = store, ranges, partitions
-        self._lock = threading.Lock()
 
-    def read(self, key: str) -> Queue:
-        """The queued messages. Waits for the transactions that are open now.
+    def read_some(self, keys: Sequence[str]) -> dict[str, Queue]:
+        """The queues of the first key, and of as many others as share its pass over the log and fit into a page.
 
-        Raises:
-            KafkaException: Kafka does not answer, or the read was cancelled.
-            StoreUnavailableError: The store does not answer.
+        It waits for the transactions that are open now.
         """
-        return dict(self.read_all([key]))[key]
-
-    def read_all(self, keys: Iterable[str]) -> Iterator[tuple[str, Queue]]:
-        """The same for many keys, in any order. They share a pass over the log until a page of the store is read."""
-        for partition, own in self._by_partition(keys).items():
-            while own:
-                yield from self._read_some(partition, own)
+        partition = self._partition(keys[0])
+        waiting = [key for key in keys if self._partition(key) == partition]
+        end = self._ranges.end(partition)
+        stored: dict[str, ClientBacklog] = {}
+        size = 0
+        while len(stored) < len(waiting) and size < PAGE_BYTES:
+            found = self._store.backlogs(
+                partition, waiting[len(stored) : len(stored) + _PER_READ], PAGE_BYTES
+            )
+            stored |= found
+            size += sum(map(_size_of, found.values()))
+        room = Room(PAGE_BYTES)
+        backlogs = {key: Backlog(key, backlog, room) for key, backlog in stored.items()}
+        self._ranges.complete(partition, backlogs, end)
+        return {key: _queue(backlog, stored[key].overflow) for key, backlog in backlogs.items()}
 
     def messages(self, key: str, offsets: Sequence[int]) -> Iterator[Message]:
-        """The messages at ascending offsets, page by page: from the store, or else the log. Raises as `read`."""
+        """The messages at ascending offsets, page by page: from the store, or else the log."""
         return stored_or_logged(self._store, self._partition(key), key, offsets, partial(self.logged, key))
 
-    def unfinished(self, key: str, trimmed: range, *, has_ended: bool = False) -> Sequence[int]:
-        """The offsets of the shared messages in a `Queue.trimmed`; raises `KafkaException`.
-
-        With `has_ended`, they include those that the end of the session has cleared.
-        """
-        records = self.since_all({key: trimmed.start}) if trimmed else ()
-        return unfinished_in(
-            (one for one in records if not (has_ended and _is_cleared(one))), trimmed, is_shared
-        )
-
-    def since_all(self, starts: Mapping[str, int]) -> Iterator[Message | Event]:
-        """These keys' records, with duplicates, from the lowest start in each partition; raises `KafkaException`."""
-        for partition, own in self._by_partition(starts).items():
-            yield from self._ranges.follow_all(partition, own, min(starts[key] for key in own))
-
     def logged(self, key: str, offsets: Sequence[int]) -> Iterator[Message]:
-        """The messages that the log still has at ascending offsets, queued or not; raises `KafkaException`."""
+        """The messages that the log still has at ascending offsets, queued or not."""
         records = (
             self._ranges.follow(self._partition(key), key, offsets[0], offsets[-1] + 1) if offsets else ()
         )
         return (one for one in records if isinstance(one, Message) and has_offset(offsets, one.offset))
+
+    def trimmed_shares(self, key: str, overflow: Overflow) -> Sequence[int]:
+        """The offsets of the unfinished shared messages in a member's overflow."""
+        return self._search(key, partial(searches.unfinished, key, overflow.shared, is_shared))
+
+    def cleared_shares(self, key: str, offsets: range) -> Sequence[int]:
+        """Those of the unfinished shared messages that the end of a member's session has cleared."""
+        return self._search(key, partial(searches.cleared, key, offsets))
+
+    def unsettled(self, key: str, overflow: Overflow) -> Sequence[int]:
+        """Those of an overflow's messages that have not been given up."""
+        return self._search(key, partial(searches.unsettled, key, overflow))
 
     def cancel(self) -> None:
         """Make the current read and all later ones fail."""
@@ -88,35 +97,22 @@ class Backlogs:
         """Disconnect. No read may be in progress."""
         self._ranges.stop()
 
-    def _read_some(self, partition: int, keys: deque[str]) -> list[tuple[str, Queue]]:
-        """Remove the first keys, and read their queues."""
-        stored: dict[str, ClientBacklog] = {}
-        size, room = 0, Room(PAGE_BYTES)
-        with self._lock:
-            end = self._ranges.end(partition)
-            while keys and size < PAGE_BYTES:
-                key = keys.popleft()
-                stored[key] = self._store.backlog(partition, key, PAGE_BYTES)
-                size += sum(one.size for one in stored[key].messages)
-            backlogs = {key: Backlog(key, one, room) for key, one in stored.items()}
-            self._ranges.complete(partition, backlogs, end)
-        return [(key, _queue(backlog, stored[key].trimmed)) for key, backlog in backlogs.items()]
-
-    def _by_partition(self, keys: Iterable[str]) -> dict[int, deque[str]]:
-        found: defaultdict[int, deque[str]] = defaultdict(deque)
-        for key in keys:
-            found[self._partition(key)].append(key)
-        return found
+    def _search(self, key: str, up_to: Callable[[int], searches.Search[Sequence[int]]]) -> Sequence[int]:
+        partition = self._partition(key)
+        [offsets] = self._ranges.search(partition, [up_to(self._ranges.end(partition))])
+        return offsets
 
     def _partition(self, key: str) -> int:
         return partition_of(encode_key(key), self._partitions)
 
 
-def _queue(backlog: Backlog, trimmed: range) -> Queue:
-    messages = backlog.first_messages()
-    unread = array("q", backlog.offsets)[len(messages) :]
-    shared = array("q", (at for at in unread if at in backlog.shared))
-    return Queue(messages, range(0) if backlog.is_cleared else trimmed, unread, shared)
+def _size_of(backlog: ClientBacklog) -> int:
+    return sum(message.size for message in backlog.messages) + _OFFSET_BYTES * len(backlog.unread)
+
+
+def _queue(backlog: Backlog, overflow: Overflow | None) -> Queue:
+    offsets, shared = array("q", backlog.offsets), array("q", backlog.shared)
+    return Queue(backlog.first_messages(), offsets, shared, None if backlog.is_cleared else overflow)
 
 
 def stored_or_logged(
@@ -137,7 +133,3 @@ def stored_or_logged(
         done = end
     if done < len(offsets):
         yield from logged(offsets[done:])
-
-
-def _is_cleared(record: Message | Event) -> bool:
-    return isinstance(record, Event) and record.kind is EventKind.CLEARED

@@ -19,6 +19,7 @@ from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.subscriptions.groups import ShareGroups
 from kafkaio import KafkaException, Message, TopicPartition
 from kafkaio.batches import Batch, offset_of
 from kafkaio.reader import Change, LogReader
@@ -52,7 +53,10 @@ class _Owned(NamedTuple):
 class Forwarder:
     """Runs in the event loop."""
 
-    def __init__(self, context: CoordinatorContext, store: Store, outlets: Outlets) -> None:
+    def __init__(
+        self, context: CoordinatorContext, store: Store, outlets: Outlets, groups: ShareGroups
+    ) -> None:
+        self._groups = groups
         self._topic, self._counters = context.topics.persisted, context.counters
         self._store, self._outlets, self._appender = store, outlets, context.appender
         self._recent_bytes = recent_records.MAX_BYTES // context.partitions[self._topic]
@@ -115,7 +119,15 @@ class Forwarder:
 
         cursor = PersistedLogCursor(number, tenure.start, self._counters, self._recent_bytes)
         partition = ForwardedPartition(
-            cursor, self._store, self._ranges, self._outlets, tenure.end, append, self._budget, self._pause
+            cursor,
+            self._store,
+            self._ranges,
+            self._outlets,
+            tenure.end,
+            append,
+            self._budget,
+            self._pause,
+            self._groups.has_receiver,
         )
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
         self._owned[number] = _Owned(tenure, partition, version)

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from contracts.overflow import Overflow
 from contracts.persisted_log import has_offset, is_shared
 from contracts.persisted_record import Message
+from coordinator.forwarding import searches
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlog import Backlog, Room
 from coordinator.forwarding.cursor import PersistedLogCursor, Tail
@@ -59,8 +60,8 @@ class BacklogLoader:
             self._search_log,
             lambda one: not one.attachment.is_closed,
             (KafkaException,),
-            "the trimmed messages of %d client",
-            1,
+            "the trimmed messages of %d clients",
+            searches.MOST_TOGETHER,
         )
 
     def load(self, attachment: Attachment) -> None:
@@ -102,22 +103,10 @@ class BacklogLoader:
                 self._finish(loaded, (), attachment.sent)
 
     async def _search_log(self, batch: list[_Loaded]) -> None:
-        for one in batch:
-            attachment, overflow = one.attachment, one.overflow
-            find = partial(self._ranges.unfinished, self._cursor.partition, attachment.client_id, end=one.end)
-            if attachment.is_resumed:  # it is owed whatever the store has trimmed since it connected
-                owed = range(overflow.first, min(overflow.last + 1, attachment.backlog_end))
-                logged = await find(owed, lambda _: True) if attachment.next_offset < owed.stop else ()
-            else:
-                logged = await find(overflow.shared, is_shared)
-            sent = await find(overflow.offsets, _is_qos_2) if attachment.most_unknown else attachment.sent
-            unsettled: Sequence[int] = ()
-            if one.is_late and not attachment.is_resumed:
-                unsettled = await self._ranges.unsettled(
-                    self._cursor.partition, attachment.client_id, overflow, one.end
-                )
-            if not attachment.is_closed:
-                self._finish(one, logged, sent, unsettled)
+        results = await self._ranges.search_aside(self._cursor.partition, list(map(_search_overflow, batch)))
+        for loaded, (logged, sent, unsettled) in zip(batch, results, strict=True):
+            if not loaded.attachment.is_closed:
+                self._finish(loaded, logged, sent, unsettled)
 
     def _finish(
         self, loaded: _Loaded, logged: Sequence[int], sent: Sequence[int], unsettled: Sequence[int] = ()
@@ -166,6 +155,24 @@ class BacklogLoader:
                 unknown[client_id] = backlog
         self._ranges.complete(self._cursor.partition, unknown, end)
         return backlogs
+
+
+def _search_overflow(loaded: _Loaded) -> searches.Search[tuple[Sequence[int], Sequence[int], Sequence[int]]]:
+    """Finds the further arguments of `BacklogLoader._finish`."""
+    attachment, _, end, overflow, is_late = loaded
+    find = partial(searches.unfinished, attachment.client_id, end=end)
+    logged: Sequence[int] = ()
+    unsettled: Sequence[int] = ()
+    if attachment.is_resumed:  # it is owed whatever the store has trimmed since it connected
+        owed = range(overflow.first, min(overflow.last + 1, attachment.backlog_end))
+        if attachment.next_offset < owed.stop:
+            logged = yield from find(owed, lambda _: True)
+    else:
+        logged = yield from find(overflow.shared, is_shared)
+    sent = (yield from find(overflow.offsets, _is_qos_2)) if attachment.most_unknown else attachment.sent
+    if is_late and not attachment.is_resumed:
+        unsettled = yield from searches.unsettled(attachment.client_id, overflow, end)
+    return logged, sent, unsettled
 
 
 def _is_qos_2(message: Message) -> bool:

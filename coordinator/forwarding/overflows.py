@@ -1,17 +1,19 @@
 """Tells the sink which of the messages that its limit has trimmed will never be delivered (I23, `contracts.overflow`).
 
 Only a forwarder knows that: it serves a connected client from the log, whatever the store has trimmed meanwhile.
+A dispatcher does the same for a share group whose member is connected.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from contracts.overflow import Overflow, OverflowMark
 from contracts.persisted_log import is_shared
 from contracts.persisted_record import EventKind, encode_event, encode_key
+from coordinator.forwarding import searches
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
 from sluicemq.formats.headers import Headers
@@ -38,12 +40,12 @@ class Overflows:
         partition: int,
         store: Store,
         ranges: OffsetRangeReader,
-        attached: Container[str],
+        is_connected: Callable[[str], bool],
         append: Append,
     ) -> None:
-        """`attached` has the ids of the connected clients."""
+        """`is_connected` tells whether a client, or a member that can take a share group's queue, is connected."""
         self._partition, self._store, self._ranges = partition, store, ranges
-        self._attached, self._append = attached, append
+        self._is_connected, self._append = is_connected, append
         self._unclaimed: dict[str, Overflow] = {}
         """As of the last look."""
         self._with_shares: dict[str, int] = {}
@@ -87,21 +89,35 @@ class Overflows:
             stored = await asyncio.to_thread(self._store.overflows, self._partition)
             earlier, self._unclaimed = self._unclaimed, {}
             self._with_shares = {name: count for name, count in self._with_shares.items() if name in stored}
+            due: dict[str, Overflow] = {}
             for client_id, overflow in stored.items():
-                if overflow.unsettled and client_id in self._attached:
+                if overflow.unsettled and self._is_connected(client_id):
                     continue
-                if (seen := earlier.get(client_id)) is None:
+                if client_id in earlier:
+                    due[client_id] = earlier[client_id]
+                else:
                     self._unclaimed[client_id] = overflow
-                elif not await self._has_shares(client_id, seen):
-                    self._write(client_id, EventKind.DROPPED, seen.mark)
+            await self._find_shares(due)
+            for client_id, overflow in due.items():
+                if not (overflow.shared and client_id in self._with_shares):
+                    self._write(client_id, EventKind.DROPPED, overflow.mark)
 
-    async def _has_shares(self, client_id: str, overflow: Overflow) -> bool:
-        """The log is read again only after further acknowledgements."""
-        if not overflow.shared:
-            return False
-        finished = overflow.total - overflow.unsettled
-        if self._with_shares.get(client_id) != finished:
-            if not await self._ranges.unfinished(self._partition, client_id, overflow.shared, is_shared):
-                return False
-            self._with_shares[client_id] = finished
-        return True
+    async def _find_shares(self, overflows: Mapping[str, Overflow]) -> None:
+        """Update `_with_shares`. The log is read again only after further acknowledgements."""
+        changed = [
+            (client_id, overflow)
+            for client_id, overflow in overflows.items()
+            if overflow.shared and self._with_shares.get(client_id) != overflow.finished
+        ]
+        for start in range(0, len(changed), searches.MOST_TOGETHER):
+            members = changed[start : start + searches.MOST_TOGETHER]
+            end = await asyncio.to_thread(self._ranges.end, self._partition)
+            wanted = [
+                searches.unfinished(name, overflow.shared, is_shared, end) for name, overflow in members
+            ]
+            results = await self._ranges.search_aside(self._partition, wanted)
+            for (client_id, overflow), offsets in zip(members, results, strict=True):
+                if offsets:
+                    self._with_shares[client_id] = overflow.finished
+                else:
+                    self._with_shares.pop(client_id, None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 
 from contracts.attachment_record import StreamUpdate
@@ -48,8 +48,12 @@ class ForwardedPartition:
         append: Append,
         budget: QueueBudget,
         longest_pause: float = 0.0,
+        has_receiver: Callable[[str], bool] = lambda _group: False,
     ) -> None:
-        """`end` is the partition's end at the takeover; no page reports an earlier position."""
+        """`end` is the partition's end at the takeover; no page reports an earlier position.
+
+        `has_receiver` tells whether a member of a share group is taking its parked messages.
+        """
         self.cursor = cursor
         self._outlets, self._takeover_end = outlets, end
         self._catch_up = CatchUp(cursor, ranges, budget, self._loaded)
@@ -59,7 +63,9 @@ class ForwardedPartition:
         self._streams: dict[tuple[str, str], Stream] = {}
         # A client can have several: a late request of a superseded edge must not displace the current one.
         self._clients: dict[str, dict[Attachment, Stream]] = {}
-        self._overflows = Overflows(cursor.partition, store, ranges, self._clients, append)
+        self._overflows = Overflows(
+            cursor.partition, store, ranges, lambda key: key in self._clients or has_receiver(key), append
+        )
         self._loader = BacklogLoader(cursor, store, ranges, self._loaded, self._overflows)
         self._due: set[Stream] = set()
         self._batcher = Batcher(self._flush)

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from array import array
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from itertools import chain
 from threading import Event as Flag
 
 from contracts.client_offsets import client_offsets
-from contracts.overflow import Overflow
-from contracts.persisted_log import Position, Repeats, has_offset, is_shared, unfinished_in
-from contracts.persisted_record import LIST_SEPARATOR, Event, EventKind, Message, encode_key, memory_of
+from contracts.persisted_log import Position, Repeats
+from contracts.persisted_record import LIST_SEPARATOR, Event, Message, encode_key, memory_of
 from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
+from coordinator.forwarding.searches import Result, Scan, Search
 from kafkaio import Kafka
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
@@ -24,9 +22,6 @@ from sluicemq.formats.errors import RecordError
 
 _SCAN_BYTES = 8 << 20  # bounds the memory and the duration of one scan
 _FOLLOWED = 5_000  # records that are decoded before the caller can stop
-_REPLAYED = (
-    100_000  # records of one partition; a router saves its position about every 5 s, and repeats the rest
-)
 
 
 class OffsetRangeReader:
@@ -81,77 +76,38 @@ class OffsetRangeReader:
                 return found, offset_of(message) + 1
         return found, offsets.stop
 
-    def follow(
-        self, partition: int, key: str, start: int, end: int | None = None
-    ) -> Iterator[Message | Event]:
-        """One client's records, with duplicates, by default up to the log's end; raises `KafkaException`."""
-        return self.follow_all(partition, [key], start, end)
-
-    def follow_all(
-        self, partition: int, keys: Sequence[str], start: int, end: int | None = None
-    ) -> Iterator[Message | Event]:
-        """The same for several clients in one pass. Only each one's records are in order."""
-        end = self.end(partition) if end is None else end
+    def follow(self, partition: int, key: str, start: int, end: int) -> Iterator[Message | Event]:
+        """One client's records, with duplicates; raises `KafkaException`."""
         while start < end:
-            found, start = self.scan(partition, keys, range(max(start, 0), end), _FOLLOWED)
-            yield from chain.from_iterable(found.values())
+            found, start = self.scan(partition, [key], range(start, end), _FOLLOWED)
+            yield from found.get(key, ())
 
-    async def unfinished(
-        self,
-        partition: int,
-        key: str,
-        offsets: range,
-        is_wanted: Callable[[Message], bool],
-        end: int | None = None,
-    ) -> Sequence[int]:
-        """Where a client has unfinished messages of a kind within `offsets`, as of `end`; raises `KafkaException`.
+    def search(self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
+        """Run searches side by side, so that they share each pass; raises `KafkaException`."""
+        results: dict[int, Result] = {}
+        while len(results) < len(searches):
+            scans = []
+            for index in sorted(range(len(searches)) - results.keys()):
+                try:
+                    scans.append(next(searches[index]))
+                except StopIteration as finished:
+                    results[index] = finished.value
+            self._pass(partition, scans)
+        return [results[index] for index in range(len(searches))]
 
-        It has its own thread, so that a long read holds up no other client's backlog (I10).
-        """
-        if not offsets:
-            return ()
-        records = self.follow(partition, key, offsets.start, end)
+    async def search_aside(self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
+        """The same in a thread of its own, so that a long search holds up no other client's backlog (I10)."""
         loop = asyncio.get_running_loop()
-        found = await loop.run_in_executor(self._slow_thread, unfinished_in, records, offsets, is_wanted)
-        if is_wanted is is_shared:  # dispatchers write each message once
-            return found
-        return await loop.run_in_executor(self._slow_thread, self._originals, partition, key, found)
+        return await loop.run_in_executor(self._slow_thread, self.search, partition, searches)
 
-    async def unsettled(self, partition: int, key: str, overflow: Overflow, end: int) -> Sequence[int]:
-        """As `unfinished`, for an overflow's newest messages, which no forwarder has given up yet."""
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._slow_thread, self._unsettled, partition, key, overflow, end)
-
-    def _unsettled(self, partition: int, key: str, overflow: Overflow, end: int) -> Sequence[int]:
-        floor, span = overflow.first, _FOLLOWED
-
-        def raising_floor(start: int) -> Iterator[Message | Event]:
-            nonlocal floor
-            for record in self.follow(partition, key, start, end):
-                if isinstance(record, Event) and record.kind is EventKind.TRIMMED:
-                    floor = max(floor, record.offsets[0])
-                elif isinstance(record, Event) and record.kind is EventKind.DROPPED:
-                    floor = max(floor, record.offsets[0] + 1)
-                yield record
-
-        while True:  # backwards, because an overflow can span days of the log
-            offsets = range(max(overflow.first, overflow.last - span), overflow.last + 1)
-            found = unfinished_in(raising_floor(offsets.start), offsets, lambda _: True)
-            if offsets.start <= floor:
-                return self._originals(partition, key, [offset for offset in found if offset >= floor])
-            span *= 4
-
-    def _originals(self, partition: int, key: str, offsets: Sequence[int]) -> Sequence[int]:
-        """Those of a search's results that repeat no message from before the search's start."""
-        span = _FOLLOWED
-        while offsets:
-            originals, is_certain = _originals_in(
-                self.follow(partition, key, offsets[0] - span, offsets[-1] + 1), offsets
-            )
-            if is_certain or span >= min(offsets[0], _REPLAYED):
-                return originals
-            span = _REPLAYED
-        return ()
+    def _pass(self, partition: int, scans: list[Scan]) -> None:
+        position = 0
+        while scans := [scan for scan in scans if scan.offsets and scan.offsets.stop > position]:
+            position = max(position, min(scan.offsets.start for scan in scans))
+            end = max(scan.offsets.stop for scan in scans if scan.offsets.start <= position)
+            keys = {scan.key for scan in scans}
+            found, position = self.scan(partition, keys, range(position, end), _FOLLOWED)
+            scans = [scan for scan in scans if not _is_satisfied(scan, found.get(scan.key, ()))]
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""
@@ -164,22 +120,8 @@ class OffsetRangeReader:
             thread.shutdown(wait=True, cancel_futures=True)
 
 
-def _originals_in(records: Iterable[Message | Event], offsets: Sequence[int]) -> tuple[Sequence[int], bool]:
-    """Also whether that is certain: each source has an earlier message that was acknowledged, and so is original."""
-    originals, repeats = array("Q"), Repeats()
-    earlier: dict[int, int] = {}
-    sources, acknowledged = set[int](), set[int]()
-    for record in records:
-        if isinstance(record, Event):
-            if record.kind is EventKind.ACKED:
-                acknowledged.update(earlier.pop(at) for at in record.offsets if at in earlier)
-        elif not _is_repeat(repeats, record):
-            if record.offset < offsets[0]:
-                earlier[record.offset] = record.source_partition
-            elif has_offset(offsets, record.offset):
-                originals.append(record.offset)
-                sources.add(record.source_partition)
-    return originals, sources <= acknowledged
+def _is_satisfied(scan: Scan, records: Iterable[Message | Event]) -> bool:
+    return any(scan.take(record) for record in records if record.offset in scan.offsets)
 
 
 def _begin(start: Position | None) -> int:

@@ -15,6 +15,7 @@ from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
 from coordinator.forwarding.writer import BestEffortWriter
+from coordinator.subscriptions.groups import ShareGroups
 from kafkaio.offsets import first_ends
 from sluicemq.kafka.errors import KafkaNotReadyError
 from stores import open_store
@@ -25,7 +26,7 @@ from telemetry.health import Failure
 class ForwardingService:
     """Without a store it relays its edges' requests, but forwards no partition."""
 
-    def __init__(self, context: CoordinatorContext) -> None:
+    def __init__(self, context: CoordinatorContext, groups: ShareGroups) -> None:
         """Open the store, if one is configured.
 
         Raises:
@@ -48,7 +49,7 @@ class ForwardingService:
         self._role: ForwarderRole | None = None
         if (url := context.config.persistence_store) is not None:
             self._store = self._open_store(url, topics.prefix)
-            self._forwarder = Forwarder(context, self._store, Outlets(topics, services, self._writer))
+            self._forwarder = Forwarder(context, self._store, Outlets(topics, services, self._writer), groups)
             self._role = ForwarderRole(context, self._store, self._forwarder)
         self._relay = Relay(services, topics.of_attachments(self._partitions), self._writer, self._forwarder)
         self._application_topics = ApplicationTopics(

@@ -62,22 +62,6 @@ class Disconnect:
 
 
 @dataclass(frozen=True, slots=True)
-class Release:
-    """`Clear` for a member of share groups; the same transaction returns its queued messages to them."""
-
-    client_id: str
-    subscriptions: tuple[Subscription, ...]
-    """The shared ones. A message of any other group counts as delivered at the QoS that it was published with."""
-    sent: tuple[int, ...] | None
-    """Offsets of unacknowledged deliveries; None if unknown."""
-
-    @property
-    def below_qos_2(self) -> tuple[str, ...]:
-        """The groups that the client had subscribed to at QoS 0 or 1."""
-        return tuple(one.filter for one in self.subscriptions if one.qos < 2)
-
-
-@dataclass(frozen=True, slots=True)
 class Return:
     """Messages for their share groups. A DEVICE's are also completed in `tbmq.msg.persisted`."""
 
@@ -89,19 +73,7 @@ class Return:
     dropped_without_topic: Sequence[str] = ()
     """The group of each one whose group has no Kafka topic."""
     discarded: int = 0
-    """For the counters: an ended session's other messages."""
-    has_more: bool = False
-    """Whether stored messages of an ended DEVICE return later. The sink must then not count its queue as lost."""
-
-
-@dataclass(frozen=True, slots=True)
-class Recover:
-    """Return those of a DEVICE's messages that arrived too late for the `Release` of its session."""
-
-    client_id: str
-    offsets: tuple[int, ...]
-    has_queue: bool
-    """Whether it has a persistent session now, which takes care of those that were not cleared."""
+    """For the counters: an ended APPLICATION's other messages. The sink counts a DEVICE's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,9 +137,7 @@ Effect = (
     | Answer
     | Reply
     | Disconnect
-    | Release
     | Return
-    | Recover
     | PublishWill
     | PublishPresence
     | Unsubscribe

@@ -34,7 +34,6 @@ from kafkaio.batching import UNHURRIED, Pacer
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from sluicemq.kafka.errors import KafkaNotReadyError
-from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
@@ -99,7 +98,6 @@ class Owner(GroupRole[OwnedPartition]):
             state_topics=(topics.sessions, topics.removed_applications),
             positions=topics.positions,
             with_ends=True,
-            retriable=(StoreUnavailableError,),
         )
         self.worker = GroupWorker(spec, self)
 

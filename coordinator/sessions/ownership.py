@@ -95,7 +95,6 @@ from coordinator.sessions.effects import (
     Effect,
     PublishPresence,
     PublishWill,
-    Release,
     Store,
     Subscribe,
     Unsubscribe,
@@ -158,7 +157,9 @@ class Ownership:
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
         self._leftovers = Leftovers(removal_delay_ms)
-        self.returns = ShareReturns(self._sessions, self._subscriptions.decoded, self._progress, self._store)
+        self.returns = ShareReturns(
+            self._sessions, self._subscriptions.decoded, self._progress, self._store, self._answer_withheld
+        )
         """What has to return to share groups."""
 
     def __len__(self) -> int:
@@ -428,7 +429,7 @@ class Ownership:
         ]
         leftovers = ((one, self._sessions.get(one)) for one in self._leftovers.due(now_ms, most))
         unused = (one for one, session in leftovers if session is None or not session.is_persistent)
-        effects += (Clear(one, is_leftovers=True) for one in unused)
+        effects += (Clear(one, is_leftovers=True) for one in unused if not self.returns.is_clearing(one))
         room = MOST_WILL_BYTES
         while self._expiries and self._expiries[0][0] <= now_ms and most > 0 and room > 0:
             if len(effects) >= MOST_EFFECTS:
@@ -578,22 +579,37 @@ class Ownership:
         yield from self.presence.changed(client_id, granted, presence_record.ONLINE, reason, now_ms)
         if granted.is_persistent and granted.client_type == APPLICATION:
             yield from self.removals.cancel(client_id)
+        if not self.returns.waits_for_clearing(client_id):
+            moved = session is not None and session.node != connect.node
+            yield self._answer(client_id, session_present=session is not None, moved=moved)
+
+    def _answer_withheld(self, client_id: str) -> Iterator[Effect]:
+        """An ended session's queue is cleared, so the next session's connection can be accepted.
+
+        No client has seen that session yet. It counts as present only if an administrator has subscribed it.
+        """
+        has_subscriptions = bool(self.subscriptions(client_id))
+        if self._sessions[client_id].state == CONNECTED:
+            yield self._answer(client_id, session_present=has_subscriptions, moved=has_subscriptions)
+
+    def _answer(self, client_id: str, *, session_present: bool, moved: bool) -> Answer:
+        session = self._sessions[client_id]
         answer = Granted(
             client_id,
-            connect.connection,
-            session is not None,
-            connect.expiry,
+            session.connection,
+            session_present,
+            session.expiry,
             self.subscriptions(client_id),
             self.inbound(client_id),
-            moved=session is not None and session.node != connect.node,
-            sent=granted.sent,
-            is_sent_unknown=granted.is_sent_unknown,
+            moved=moved,
+            sent=session.sent,
+            is_sent_unknown=session.is_sent_unknown,
             application=self._progress.get(client_id),
-            packet_ids=granted.packet_ids,
-            may_decline=granted.is_persistent,
-            history=granted.history,
+            packet_ids=session.packet_ids,
+            may_decline=session.is_persistent,
+            history=session.history,
         )
-        yield Answer(connect.node, client_id, answer)
+        return Answer(session.node, client_id, answer)
 
     def _settle_will(self, client_id: str, offline: SessionRecord, back_at_ms: int) -> Iterator[Effect]:
         """Publish or schedule an ended connection's will. `back_at_ms` is when the client reconnected, or now."""
@@ -620,8 +636,7 @@ class Ownership:
         yield from self._wills.publish(client_id, session.connection)  # [MQTT-3.1.2-8]
         if session.is_persistent:
             yield from self.presence.changed(client_id, session, presence_record.ENDED, reason, now_ms)
-        yield from self.returns.application_ended(client_id, sent)
-        shared = tuple(one for one in self.subscriptions(client_id) if is_group(one.filter))
+        yield from self.returns.ended(client_id, sent)
         for filter in self._subscriptions.pop(client_id):
             yield Unsubscribe(client_id, filter)
             yield Store(subscription_key(client_id, filter), None)
@@ -632,8 +647,8 @@ class Ownership:
         if session.is_persistent and session.client_type == APPLICATION:
             yield self.removals.queue(client_id, now_ms)
         elif session.is_persistent:
-            release = Release(client_id, () if session.has_lowered_qos else shared, sent)
-            yield release if shared or session.has_left_group else Clear(client_id)
+            if not self.returns.is_clearing(client_id):
+                yield Clear(client_id)
             self._leftovers.queue(client_id, now_ms)
         yield self._store(client_id, None)
 

@@ -18,7 +18,6 @@ from coordinator.sessions.liveness import Liveness
 from coordinator.sessions.node_id import await_sole_use, check_not_leased
 from coordinator.sessions.owner import Owner
 from coordinator.sessions.presence_publications import PresencePublications
-from coordinator.sessions.releases import Releases
 from coordinator.sessions.returns.reader import QueueReader
 from coordinator.sessions.returns.scheduler import ReturnScheduler
 from coordinator.sessions.transactions import Transactions
@@ -52,16 +51,13 @@ class SessionsService:
         self._leases = Leases(context.reader, topics.edges, context.partitions[topics.edges])
         self._describer = GroupDescriber(kafka, self._group, topics.session_requests)
         self.liveness = Liveness(self._describer, self._leases, context.me)
-        ended, offline = (
-            forwarding.open_backlogs(),
-            forwarding.open_backlogs(),
-        )  # each serves one read at a time
-        self._backlogs = [one for one in (ended, offline) if one is not None]
-        returns = ReturnScheduler(QueueReader(context, offline, self._stopping.is_set), subscriptions.groups)
+        self._backlogs = forwarding.open_backlogs()
+        reader = QueueReader(context, self._backlogs, self._stopping.is_set)
+        returns = ReturnScheduler(reader, subscriptions.groups)
         publisher = publishing.batch_publisher(self._stopping.is_set)
         wills = WillPublications(kafka, topics, context.partitioner, publisher)
         presence = PresencePublications(context, subscriptions.route_headers(self._stopping.is_set))
-        transactions = Transactions(context, wills, presence, Releases(ended))
+        transactions = Transactions(context, wills, presence)
         fences = Fences(kafka, topics, self._leases)
         self.owner = Owner(context, self.liveness, transactions, fences, subscriptions.tombstones, returns)
         self.dispatcher = Dispatcher(
@@ -106,8 +102,8 @@ class SessionsService:
         """Leave the groups. Call it once this node's last session event is durable."""
         self.owner.worker.stopping.set()
         self._stopping.set()
-        for backlogs in self._backlogs:
-            backlogs.cancel()
+        if self._backlogs is not None:
+            self._backlogs.cancel()
         stops = (self._stop_owner, self.dispatcher.stop, self._stop_liveness)
         await asyncio.gather(*(asyncio.to_thread(stop) for stop in stops))
 
@@ -117,9 +113,10 @@ class SessionsService:
 
     def _stop_owner(self) -> None:
         self.owner.stop()
-        for backlogs in self._backlogs:
-            backlogs.close()
+        if self._backlogs is not None:
+            self._backlogs.close()
 
     def _stop_liveness(self) -> None:
         self.liveness.stop()
         self._leases.stop()
+        self._describer.close()

@@ -6,7 +6,6 @@ import logging
 import time
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import partial
 
 from contracts import (
     command_answer,
@@ -30,7 +29,6 @@ from coordinator.sessions.effects import (
     Effect,
     PublishPresence,
     PublishWill,
-    Release,
     Reply,
     Return,
     Store,
@@ -39,7 +37,6 @@ from coordinator.sessions.effects import (
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.plain_effects import PlainEffects
 from coordinator.sessions.presence_publications import PresencePublications
-from coordinator.sessions.releases import Releases
 from coordinator.sessions.topic_removal import TopicRemoval
 from coordinator.sessions.will_publications import WillPublications
 from coordinator.shares.applications.requeue import returned_record
@@ -66,11 +63,10 @@ class Transactions:
         context: CoordinatorContext,
         wills: WillPublications,
         presence: PresencePublications,
-        releases: Releases,
     ) -> None:
         kafka, topics = context.kafka, context.topics
         self._kafka, self._topics, self._destinations = kafka, topics, context.destinations
-        self._wills, self._presence, self._releases, self._context = wills, presence, releases, context
+        self._wills, self._presence, self._context = wills, presence, context
         self._plain = PlainEffects(kafka, topics, context.partitions[topics.subscriptions])
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
@@ -82,7 +78,7 @@ class Transactions:
             The seconds for which presence delayed the transaction.
 
         Raises:
-            KafkaException, KafkaNotReadyError, StoreUnavailableError: The outcome is unknown; reload the partitions.
+            KafkaException, KafkaNotReadyError: The outcome is unknown; reload the partitions.
         """
         for owned, some in decided:
             for client_id in self._removal.remove(some, decided_at):
@@ -93,9 +89,7 @@ class Transactions:
         responses = [response for effect in effects for response in self._responses(effect)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
         sent = [response for response in responses if response[0].name not in unavailable]
-        # After the tombstones, so that no dispatcher chooses these members any more (shares/commits.py).
-        returns = self._releases.returns(effects, partial(_return_later, decided))
-        returning = {one.client_id for one in returns if one.has_more}
+        returns = [effect for effect in effects if isinstance(effect, Return)]
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
         began_at = time.monotonic()
@@ -108,8 +102,8 @@ class Transactions:
                 self._return(transaction, returned)
             for owned, some in decided:
                 for effect in some:
-                    if isinstance(effect, Clear | Release):
-                        self._clear(transaction, effect, is_returning=effect.client_id in returning)
+                    if isinstance(effect, Clear):
+                        self._clear(transaction, effect)
                     elif type(effect) is not PublishPresence:
                         self._store(transaction, owned.number, effect)
             for topic, key, value in sent:
@@ -154,7 +148,8 @@ class Transactions:
             return
         for message in messages:
             transaction.produce(topics.shares, message.value, message.filter.encode(), message.headers)
-        # Also before a `cleared`, so that the sink does not count them, and a `Recover` does not return them again.
+        # Also before a `cleared`, so that the sink does not count them,
+        # and a report of late deliveries does not return them again.
         finished = [one.offset for one in (*messages, *returned.dropped_sent)]
         for start in range(0, len(finished), _ACKED):
             offsets = finished[start : start + _ACKED]
@@ -163,12 +158,9 @@ class Transactions:
                 topics.persisted, value, persisted_record.encode_key(returned.client_id), event
             )
 
-    def _clear(self, transaction: Transaction, effect: Clear | Release, *, is_returning: bool) -> None:
+    def _clear(self, transaction: Transaction, effect: Clear) -> None:
         """Outside the transaction, a stalled owner's event could discard the queue of a later session (I6)."""
-        is_leftovers = isinstance(effect, Clear) and effect.is_leftovers
-        value, headers = persisted_record.encode_event(
-            EventKind.CLEARED, is_counted=not (is_leftovers or is_returning)
-        )
+        value, headers = persisted_record.encode_event(EventKind.CLEARED, is_counted=not effect.is_leftovers)
         transaction.produce(
             self._topics.persisted, value, persisted_record.encode_key(effect.client_id), headers
         )
@@ -207,12 +199,6 @@ class Transactions:
             log.warning("Dropped a response for the unavailable Kafka topic %s: %s", topic, error)
             if isinstance(error, KafkaException) and error.args[0].code() == KafkaError._FATAL:
                 self._deferred = None
-
-
-def _return_later(decided: Decided, release: Release, trimmed: range) -> None:
-    for owned, effects in decided:
-        if release in effects:
-            effects.append(owned.ownership.returns.device_ended(release, trimmed))
 
 
 def parts_of(answer: SessionAnswer) -> list[SessionAnswer]:

@@ -12,10 +12,9 @@ The group's strategy chooses among online members. The first persistent member t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from contracts.persisted_record import Message
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from contracts.share_strategies import UNKNOWN, Origin, Strategies, Strategy
@@ -26,11 +25,8 @@ from contracts.shared_record import (
     is_group,
     is_of_dispatcher,
 )
-from coordinator.subscriptions.groups import Member
+from coordinator.subscriptions.groups import Member, receivers
 from sluicemq.formats.errors import RecordError
-
-PORTION = 500  # parked messages in one transaction …
-PORTION_BYTES = 8 << 20  # … and their bytes
 
 MembersOf = Callable[[str], Sequence[Member]]
 Nodes = Collection[str] | None
@@ -68,12 +64,14 @@ class Deliver:
         return self.member.is_persistent and self.message.qos > 0 and self.member.qos > 0
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Park:
     """Store a message until a member returns."""
 
     message: SharedMessage
     sequence: int
+    offset: int | None = None
+    """In the persisted log, once it is written. It stays unknown if a retry has found the record there."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,12 +108,8 @@ def is_repeatable(writes: Iterable[Write]) -> bool:
 
 
 def receiver(members: Sequence[Member], nodes: Nodes = None) -> Member | None:
-    """The online member that gets the parked messages; a persistent one if the group has any.
-
-    They arrive all at once, which could overflow a clean session's queue.
-    """
-    persistent = [member for member in members if _can_queue(member)]
-    candidates = [member for member in persistent or members if member.is_online]
+    """The member that gets the parked messages now, if any. It is a reachable one if possible."""
+    candidates = receivers(members)
     return next(
         (member for member in candidates if _is_reachable(member, nodes)), next(iter(candidates), None)
     )
@@ -123,21 +117,7 @@ def receiver(members: Sequence[Member], nodes: Nodes = None) -> Member | None:
 
 def is_abandoned(members: Sequence[Member]) -> bool:
     """Whether no member can ever receive the parked messages."""
-    return not any(member.is_online or _can_queue(member) for member in members)
-
-
-def portions_of(parked: Iterable[Message]) -> Iterator[tuple[list[tuple[int, SharedMessage]], bool]]:
-    """Parked messages in portions, each for one transaction and with whether it is the last. That one may be empty."""
-    portion: list[tuple[int, SharedMessage]] = []
-    room = PORTION_BYTES
-    for message in parked:
-        size = message.memory_bytes
-        if portion and (len(portion) == PORTION or size > room):
-            yield portion, False
-            portion, room = [], PORTION_BYTES
-        portion.append((message.offset, SharedMessage(message.client_id, 2, message.value, message.headers)))
-        room -= size
-    yield portion, True
+    return not any(member.is_online or member.can_queue for member in members)
 
 
 @dataclass
@@ -220,11 +200,12 @@ class Dispatch:
         writes: list[Write] = []
         if receiver is not None:
             writes += [Deliver(message, self._number(), receiver) for _, message in given]
-        if given or receiver is None:
-            writes.append(Unpark(group, None if receiver is None else tuple(offset for offset, _ in given)))
+        if given:
+            writes.append(Unpark(group, tuple(offset for offset, _ in given)))
         if is_last:
             self.parked.discard(group)
-            writes.append(Mark(group, False))
+            # Clearing the queue makes the sink count what it has trimmed and nobody has been given.
+            writes += [Unpark(group, None), Mark(group, False)]
         return writes
 
     def forget_empty(self, changed: set[str], members_of: MembersOf) -> None:
@@ -255,7 +236,8 @@ class Dispatch:
             self._before = None
 
     def _begin(self) -> None:
-        self._before = self.state.sequence, frozenset(self.parked)
+        if self._before is None:  # One transaction can give the messages of many groups.
+            self._before = self.state.sequence, frozenset(self.parked)
 
     def _number(self) -> int:
         self.state.sequence += 1
@@ -263,7 +245,7 @@ class Dispatch:
 
     def _choice(self, message: SharedMessage, members: Sequence[Member], nodes: Nodes) -> _Choice:
         online = [member for member in members if member.is_online]
-        persistent = [member for member in members if message.qos and _can_queue(member)]
+        persistent = [member for member in members if message.qos and member.can_queue]
         candidates = [member for member in online if _is_reachable(member, nodes)]
         if not candidates:
             # A persistent member on an unreachable node gets it after reconnecting.
@@ -273,11 +255,6 @@ class Dispatch:
         elif message.group not in self._group_strategies:
             self._group_strategies[message.group] = self.strategies.of(message.group)
         return self._group_strategies.get(message.group), candidates, bool(persistent)
-
-
-def _can_queue(member: Member) -> bool:
-    """Whether messages can be queued for a member."""
-    return member.is_persistent and member.qos > 0
 
 
 def _is_reachable(member: Member, nodes: Nodes) -> bool:

@@ -8,13 +8,14 @@ acknowledgement, so they keep one order.
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Collection, Iterable, Sequence
-from itertools import chain
+from functools import partial
+from typing import NamedTuple
 
 from typing_extensions import override
 
 from contracts.consumer_groups import shares_group
+from coordinator.background_reads import BackgroundReads
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.backlogs import Backlogs
 from coordinator.shares.appends import Appends, Queued
@@ -23,11 +24,12 @@ from coordinator.shares.dispatch import (
     Deliver,
     Park,
     Report,
+    SharedMessage,
     Write,
     is_abandoned,
-    portions_of,
     receiver,
 )
+from coordinator.shares.parked import Found, ParkedQueue, Read, list_queues, read_further
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Decided, Records
 from coordinator.subscriptions.groups import Member
@@ -35,14 +37,23 @@ from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from sluicemq.kafka.errors import KafkaNotReadyError
-from stores.errors import StoreUnavailableError
 
 _IDLE = 0.5  # seconds that a poll may wait; stopping and the last commit depend on it
 _SOON = 0.05  # the same while messages are parked, whose members may reconnect
-_GIVING = 1.0  # seconds for which parked messages hold up the other groups
+_READING = 0.01  # and while parked messages are being read
 _LAST_BATCH = 2.0  # seconds that a stop waits before it cancels the batch, whose messages are then repeated
 
 _Batch = GroupBatch[DispatchedPartition]
+
+
+class _Gift(NamedTuple):
+    """Parked messages for a member. Without one, their group is abandoned and its queue is discarded."""
+
+    partition: DispatchedPartition
+    queue: ParkedQueue
+    messages: list[tuple[int, SharedMessage]]
+    member: Member | None
+    is_last: bool
 
 
 class Dispatcher(GroupRole[DispatchedPartition]):
@@ -81,7 +92,6 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             transactional_id=lambda number: f"{topics.shares}-{number}",
             state_topics=(topics.share_states,),
             count_deleted=count_deleted,
-            retriable=(StoreUnavailableError,),
         )
         self.worker = GroupWorker(spec, self)
         self._cancelled = threading.Event()
@@ -89,18 +99,24 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         self._records = Records(topics, context.destinations)
         self._appends = Appends(context.kafka, self._records)
         self._commits = Commits(self._records, self._view, context.round_trip, context.config.session_timeout)
+        self._reads: BackgroundReads[Read, Found] | None = None
+        if backlogs is not None:
+            readers = partial(list_queues, backlogs), partial(read_further, backlogs)
+            self._reads = BackgroundReads("the parked messages of share groups", *readers)
         self._latest: dict[int, DispatchedPartition] = {}
         """By number, also after a reload or a rebalance has taken it."""
 
     def stop(self) -> None:
         """Commit and leave the group. Blocks."""
-        impatience = threading.Timer(_LAST_BATCH, self._cancel)
+        impatience = threading.Timer(_LAST_BATCH, self._cancelled.set)
         impatience.start()
         self.worker.stop()
         impatience.cancel()
         self._commits.close()
         self._appends.close()
-        if self._backlogs is not None:
+        if self._backlogs is not None and self._reads is not None:
+            self._backlogs.cancel()
+            self._reads.close()
             self._backlogs.close()
 
     @override
@@ -114,32 +130,31 @@ class Dispatcher(GroupRole[DispatchedPartition]):
 
     @override
     def idle_seconds(self, states: Collection[DispatchedPartition]) -> float:
+        if self._reads is not None and self._reads.is_busy:
+            return _READING
         return _SOON if any(one.dispatch.parked for one in states) else _IDLE
 
     @override
     def process(self, batch: _Batch) -> None:
         self._commits.check(batch)
         self._find_due(batch.states.values())
-        if batch.records or any(one.due for one in batch.states.values()):
+        for read, found in self._reads.take_results() if self._reads else ():
+            read.queue.take(read, found)
+        if batch.records or any(map(_can_unpark, batch.states.values())):
             self._dispatch(batch)
+        self._read_parked(batch.states.values())
         self._commits.commit_if_due(batch)
 
     @override
     def hand_over(self, batch: _Batch) -> None:
         self._commits.hand_over(batch)
 
-    def _cancel(self) -> None:
-        self._cancelled.set()
-        if self._backlogs is not None:
-            self._backlogs.cancel()
-
     def _dispatch(self, batch: _Batch) -> None:
         self._view.catch_up()
         self._find_due(batch.states.values())
         for partition in batch.states.values():
-            if partition.due:
-                batch.changed.add(partition.number)
-                self._give_all(partition, batch)
+            self._open_queues(partition)
+        self._give(batch)
         busy = [batch.states[number] for number in sorted(batch.records)]
         for partition in busy:
             self._latest[partition.number] = partition
@@ -199,8 +214,9 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         for one, writes in planned:
             one.dispatch.planned()
             one.written()
-            parked = [write.message.group for write in writes if isinstance(write, Park)]
-            one.due.update(parked)  # messages parked only to keep the order are delivered next
+            parked = [write for write in writes if isinstance(write, Park)]
+            one.remember(parked)
+            one.due.update(write.message.group for write in parked)  # their members may have changed already
             counters.shared_parked += len(parked)
             delivered += sum(isinstance(write, Deliver) for write in writes)
             counters.drop_shared("no_member", one.dispatch.take_dropped())
@@ -213,50 +229,70 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         nodes = self._responsive(nodes)
         return nodes - self._records.unreachable(nodes)
 
-    def _give_all(self, partition: DispatchedPartition, batch: _Batch) -> None:
-        """Deliver parked messages to reconnected members, before any newer message."""
-        backlogs = self._backlogs
-        if backlogs is None:
-            return
-        due, partition.due = sorted(partition.due & partition.dispatch.parked), set()
-        until = time.monotonic() + _GIVING
-        for name in due:
-            members = self._view.groups.members(name)
-            if is_abandoned(members):
-                queue = backlogs.read(name)
-                self._commit_given(partition, partition.dispatch.give(name, [], None, True), batch)
-                self._context.counters.drop_shared(
-                    "no_member", [name] * (len(queue.messages) + len(queue.unread))
-                )
-            elif (to := receiver(members)) is not None and not _postpone(partition, name, to, until):
-                self._give(partition, name, backlogs, batch)
+    def _open_queues(self, partition: DispatchedPartition) -> None:
+        """Keep a queue for each group whose parked messages have a receiver, or will never have one."""
+        due, partition.due = partition.due & partition.dispatch.parked, set()
+        for group in sorted(due) if self._reads else ():
+            members = self._view.groups.members(group)
+            if receiver(members) is None and not is_abandoned(members):
+                partition.queues.pop(group, None)  # The store's limits apply again.
+            elif group not in partition.queues:
+                partition.queues[group] = ParkedQueue(group)
 
-    def _give(self, partition: DispatchedPartition, name: str, backlogs: Backlogs, batch: _Batch) -> None:
-        began_at = time.monotonic()
-        dispatch, queue = partition.dispatch, backlogs.read(name)
-        # Each batch lists the queue again, which must not take most of the time.
-        until = began_at + _GIVING + 3 * (time.monotonic() - began_at)
-        for portion, is_last in portions_of(chain(queue.messages, backlogs.messages(name, queue.unread))):
-            while True:
-                to = receiver(self._view.groups.members(name), self._reachable([name]))
-                if to is None:
-                    return  # offline again; the rest stays parked
-                try:
-                    self._commit_given(partition, dispatch.give(name, portion, to, is_last), batch)
-                    break
-                except MembersChangedError:
-                    dispatch.undo()
-            if not is_last and _postpone(partition, name, to, until):
+    def _read_parked(self, partitions: Iterable[DispatchedPartition]) -> None:
+        if self._reads is None:
+            return
+        for partition in partitions:
+            for queue in partition.queues.values():
+                if (read := queue.next_read()) is not None:
+                    self._reads.add(read, can_share=read.needs_listing)
+        self._reads.start()
+
+    def _give(self, batch: _Batch) -> None:
+        """Deliver the parked messages that are in memory, of all groups in one transaction."""
+        while gifts := self._gifts(batch.states.values()):
+            writes: dict[DispatchedPartition, list[Write]] = {}
+            for partition, queue, messages, member, is_last in gifts:
+                batch.changed.add(partition.number)
+                given = partition.dispatch.give(queue.group, messages, member, is_last)
+                writes.setdefault(partition, []).extend(given)
+            try:
+                unreachable = self._commits.commit(batch, list(writes.items()))
+            except MembersChangedError:
+                for partition in writes:
+                    partition.dispatch.undo()
+            else:
+                self._context.counters.drop_shared("unreachable", unreachable)
+                self._given(gifts)
                 return
 
-    def _commit_given(self, partition: DispatchedPartition, writes: list[Write], batch: _Batch) -> None:
-        self._context.counters.drop_shared("unreachable", self._commits.commit(batch, [(partition, writes)]))
-        partition.dispatch.given()
+    def _gifts(self, partitions: Iterable[DispatchedPartition]) -> list[_Gift]:
+        ready = [
+            (partition, queue)
+            for partition in partitions
+            for queue in partition.queues.values()
+            if queue.can_give
+        ]
+        nodes = self._reachable(queue.group for _, queue in ready) if ready else ()
+        gifts = []
+        for partition, queue in ready:
+            members = self._view.groups.members(queue.group)
+            if is_abandoned(members):
+                gifts.append(_Gift(partition, queue, [], None, is_last=True))
+            elif (member := receiver(members, nodes)) is not None:
+                messages = queue.oldest()
+                gifts.append(_Gift(partition, queue, messages, member, is_last=len(messages) == len(queue)))
+        return gifts
+
+    def _given(self, gifts: Iterable[_Gift]) -> None:
+        for partition, queue, messages, member, is_last in gifts:
+            partition.dispatch.given()
+            queue.remove(messages)
+            if member is None:
+                self._context.counters.drop_shared("no_member", [queue.group] * queue.stored)
+            if is_last:
+                del partition.queues[queue.group]
 
 
-def _postpone(partition: DispatchedPartition, group: str, to: Member, until: float) -> bool:
-    """Leave parked messages for the next batch if the time is over, and newer ones would be parked behind them."""
-    is_postponed = to.is_persistent and to.qos > 0 and time.monotonic() > until
-    if is_postponed:
-        partition.due.add(group)
-    return is_postponed
+def _can_unpark(partition: DispatchedPartition) -> bool:
+    return bool(partition.due) or any(queue.can_give for queue in partition.queues.values())

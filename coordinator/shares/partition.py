@@ -9,7 +9,8 @@ from dataclasses import dataclass, replace
 
 from contracts import shared_record
 from contracts.share_strategies import Strategies
-from coordinator.shares.dispatch import Dispatch, Write, is_repeatable
+from coordinator.shares.dispatch import Dispatch, Park, Write, is_repeatable
+from coordinator.shares.parked import REMEMBERED_BYTES, ParkedQueue
 from kafkaio import Message
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
@@ -43,6 +44,8 @@ class DispatchedPartition:
             self._restore(message)
         self.due = set(self.dispatch.parked)
         """Groups with parked messages whose members may have changed."""
+        self.queues: dict[str, ParkedQueue] = {}
+        """The groups whose parked messages are being given to a member, or discarded."""
         self.committed_offset = self.next_offset
         """Where a successor would begin."""
         self.reserved = 0
@@ -77,6 +80,21 @@ class DispatchedPartition:
     def written(self) -> None:
         """Every record that was taken has reached its member, or is parked or dropped."""
         self.dispatch.written_offset = max(self.dispatch.written_offset, self.next_offset)
+
+    def remember(self, parks: Iterable[Park]) -> None:
+        """Add durable messages to the queues that are being given."""
+        room = REMEMBERED_BYTES - sum(queue.size for queue in self.queues.values())
+        for park in parks:
+            group = park.message.group
+            if (queue := self.queues.get(group)) is None:
+                continue
+            if park.offset is None:  # only a new listing can find it
+                del self.queues[group]
+                self.due.add(group)
+                continue
+            size_before = queue.size
+            queue.add(park.offset, park.message if room > 0 else None)
+            room -= queue.size - size_before
 
     def may_append(self, writes: Sequence[Write]) -> bool:
         """Whether the planned writes can precede their commit."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 
 from contracts import persisted_record, session_event, shared_record
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
@@ -10,6 +11,7 @@ from contracts.persisted_record import EventKind
 from coordinator.node_topics import node_topic
 from coordinator.shares.dispatch import Deliver, Mark, Park, Report, Unpark, Write
 from coordinator.shares.partition import DispatchedPartition
+from kafkaio import KafkaError, Message
 from kafkaio.destinations import Destinations
 from kafkaio.producing import OnDelivery
 from kafkaio.transactions import RecordWriter
@@ -93,7 +95,8 @@ class Records:
         if isinstance(write, Park):
             message = write.message
             headers = shared_record.encode_headers(message.headers, number, write.sequence)
-            writer.produce(topics.persisted, message.value, message.group.encode(), headers, -1, on_delivery)
+            parked = partial(_note_offset, write, on_delivery)
+            writer.produce(topics.persisted, message.value, message.group.encode(), headers, -1, parked)
         elif isinstance(write, Mark):
             key = shared_record.encode_state_key(number, write.group)
             writer.produce(topics.share_states, b"{}" if write.is_parked else None, key, [], number)
@@ -105,3 +108,10 @@ class Records:
             # The dispatcher counts the messages of an abandoned group itself.
             value, event = persisted_record.encode_event(kind, write.offsets or (), is_counted=False)
             writer.produce(topics.persisted, value, persisted_record.encode_key(write.group), event)
+
+
+def _note_offset(write: Park, then: OnDelivery | None, error: KafkaError | None, record: Message) -> None:
+    offset = record.offset() if error is None else None
+    write.offset = None if offset is None or offset < 0 else offset
+    if then is not None:
+        then(error, record)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from contracts.session_event import APPLICATION
@@ -23,6 +24,20 @@ class Member:
     """Whether its session outlives its connection."""
     is_online: bool = True
     """Whether it is connected; always true for a clean session."""
+
+    @property
+    def can_queue(self) -> bool:
+        """Whether messages can wait in its session."""
+        return self.is_persistent and self.qos > 0
+
+
+def receivers(members: Sequence[Member]) -> list[Member]:
+    """The online members that can get a group's parked messages: only persistent ones, if the group has any.
+
+    The messages arrive all at once, which could overflow a clean session's queue.
+    """
+    persistent = [member for member in members if member.can_queue]
+    return [member for member in persistent or members if member.is_online]
 
 
 class ShareGroups:
@@ -85,6 +100,10 @@ class ShareGroups:
                 if members:
                     self._snapshots[group] = members
             return members
+
+    def has_receiver(self, group: str) -> bool:
+        """Whether a member can get the group's parked messages now."""
+        return bool(receivers(self.members(group)))
 
     def has_applications(self, group: str) -> bool:
         """Whether a persistent APPLICATION, connected or not, subscribes to the group. Call it in the event loop."""

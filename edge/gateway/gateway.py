@@ -81,7 +81,7 @@ class Edge:
             events,
             self.subscribing,
             retained.order,
-            publishing.probes.answered,
+            publishing.probe_answered,
         )
         self.sessions = Sessions(
             context, registry, events, watchdog, self.subscribing, self.delivery.sessions

@@ -48,7 +48,7 @@ class Connection(Wire):
 
     __slots__ = (
         "_alias_maximum", "_aliases", "_inbound", "_is_persistent", "_outbound", "_receive_maximum", "_sent_aliases",
-        "_session", "may_receive",
+        "_session", "is_answering", "may_receive",
     )  # fmt: skip
 
     def __init__(
@@ -60,6 +60,8 @@ class Connection(Wire):
         self._aliases: dict[int, str] | None = None
         self._sent_aliases: SentAliases | None = None
         self._is_persistent = False
+        self.is_answering = False
+        """Whether the connection has ended, but its transport stays open for the answers to accepted publishes."""
         self.may_receive: Callable[[str], bool] | None = None
         """If set, a message is delivered only if this allows its topic."""
         self._use_session(session)
@@ -168,10 +170,16 @@ class Connection(Wire):
             return _SENT
         if self._outbound.enqueue(delivery):
             return DeliveryOutcome.QUEUED
+        if self._make_room():
+            return self.deliver(outgoing, qos, retain, subscription_ids, now)
         for expired in self._outbound.drop_expired(self._now if now is None else now):  # [MQTT-3.3.2-5]
             self._events.append(DeliveryDropped(expired.message, DeliveryOutcome.DROPPED_EXPIRED))
         is_queued = self._outbound.enqueue(delivery)
         return DeliveryOutcome.QUEUED if is_queued else DeliveryOutcome.DROPPED_QUEUE_FULL
+
+    def _make_room(self) -> bool:
+        """The queue is full. Returns whether it is worth another try."""
+        return False
 
     def withholds(self, topic: str) -> bool:
         """Whether a message on this topic would be dropped as denied."""
@@ -452,7 +460,9 @@ class Connection(Wire):
             inbound.put(packet_id, _QOS_2_CONFIRMED)
         # A PUBACK for an earlier connection's message could cross its retransmission, which we would count as new
         # while the peer no longer counts it. Acknowledge the retransmission instead [MQTT-4.4.0-1].
-        if self._state is not _CONNECTED or (known is _QOS_1_RECEIVED and not on_this_connection):
+        if known is _QOS_1_RECEIVED and not on_this_connection:
+            return
+        if self._state is not _CONNECTED and not self.is_answering:
             return
         if reason or reason_string is not None or self._peer_maximum < 4:
             answer = PubAck if known is _QOS_1_RECEIVED else PubRec

@@ -166,6 +166,20 @@ class OutboundFlows:
         """Whether the window has a free slot and the gate is open."""
         return self._used < self._window and (self._gate is None or self._gate.is_open)
 
+    @property
+    def window(self) -> int:
+        """How many deliveries may be in flight now."""
+        return self._window
+
+    @window.setter
+    def window(self, size: int) -> None:
+        self._window = size
+
+    @property
+    def is_window_full(self) -> bool:
+        """Whether only an acknowledgement or a wider window makes room."""
+        return self._used >= self._window > 0
+
     def pace(self, gate: Gate) -> None:
         """Throttle new deliveries with a gate. Retransmissions bypass it."""
         self._gate = gate

@@ -17,6 +17,9 @@ A change that begins takes along the waiting ones that concern other topics (``l
 
 ``hold_packets`` makes the first three rows and PINGREQ also wait for messages that the application has yet to deliver.
 While subscription changes cannot complete, ``defer_changes`` sets them aside, so that publishes are still answered.
+
+A connection can end, for any reason, while some of its publishes are not durable yet. The client would resend those,
+and if the reason recurs, for ever. So it ``is_answering`` them first, and closes at ``stop_answering``.
 """
 
 from collections import deque
@@ -88,6 +91,7 @@ class OrderedServerConnection(ServerConnection):
         "_deferred",
         "_ending",
         "_ends_acknowledged",
+        "_goodbye",
         "_held_pings",
         "_is_holding",
         "_is_shedding",
@@ -101,6 +105,7 @@ class OrderedServerConnection(ServerConnection):
         self._backlog_bytes = 0
         self._repeated: Publish | PubRel | None = None  # ahead of the backlog; waits for its identifier
         self._ending: Callable[[], None] | None = None  # behind the backlog
+        self._goodbye: Disconnect | None = None  # behind the last answers
         self._decoding: Iterator[Packet | None] | None = None  # of the backlog's first packet
         self._deferred: DeferredChanges | None = None
         self._changes: list[tuple[Change, int]] = []  # unconfirmed, with their sizes
@@ -288,6 +293,12 @@ class OrderedServerConnection(ServerConnection):
         self._ends_acknowledged |= acknowledged
         if self._state is not State.CLOSED and self._ending is None:
             self._ending = partial(self.disconnect, reason)
+
+    def stop_answering(self) -> None:
+        """End ``is_answering``: send the DISCONNECT, if there is one, and have the transport closed."""
+        if self._goodbye is not None:
+            self._send(self._goodbye)
+        self._goodbye, self.is_answering, self.close_wanted = None, False, True
 
     def receive_data(self, data: bytes, now: float) -> None:
         """Take bytes from the client, unless its input has ended."""
@@ -492,7 +503,16 @@ class OrderedServerConnection(ServerConnection):
         self._discard_backlog()
         if self._deferred is not None:
             self._deferred.frames.clear()
+        was_open = self._state is State.CONNECTED
         super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
+        if was_open and self.unfinished:
+            self.is_answering, self.close_wanted = True, False
+
+    def _say_goodbye(self, packet: Disconnect) -> None:
+        if self.unfinished:
+            self._goodbye = packet
+        else:
+            self._send(packet)
 
     def _discard_backlog(self) -> None:
         self._backlog = self._ahead = self._decoding = self._repeated = self._ending = None

@@ -134,6 +134,38 @@ class ServerConnection(Connection):
         """The Authentication Method of the CONNECT (MQTT 5.0)."""
         return self._authentication_method
 
+    @property
+    def keep_alive(self) -> int:
+        """The seconds in effect; 0 for none."""
+        return self._keep_alive
+
+    # The in-flight window ---------------------------------------------------------------------------------------------
+
+    @property
+    def widest_window(self) -> int:
+        """The most deliveries in flight that both sides allow."""
+        return self._window
+
+    @property
+    def window(self) -> int:
+        """How many may be in flight now."""
+        return self._outbound.window
+
+    @property
+    def is_window_full(self) -> bool:
+        """Whether that many are."""
+        return self._outbound.is_window_full
+
+    def resize_window(self, size: int) -> None:
+        """Use only a part of ``widest_window``, until the queue would overflow. Then drain the output."""
+        self._outbound.window = min(size, self._window)
+        self.continue_deliveries()
+
+    def _make_room(self) -> bool:
+        is_narrowed = self.window < self._window
+        self.resize_window(self._window)
+        return is_narrowed
+
     # Reading ----------------------------------------------------------------------------------------------------------
 
     def receive_data(self, data: bytes, now: float) -> None:
@@ -408,7 +440,7 @@ class ServerConnection(Connection):
             raise LocalProtocolError("a server must not send a session expiry")  # [MQTT-3.14.2-2]
         is_open = self._state is State.CONNECTED
         if is_open and self._version is V5:
-            self._send(Disconnect(reason, properties))
+            self._say_goodbye(Disconnect(reason, properties))
         self._end(reason, will_wanted=is_open)
 
     _handlers: ClassVar[dict[int, Handler]] = {

@@ -149,8 +149,11 @@ class Wire:
     def _fail(self, error: RemoteProtocolError) -> None:
         """The one place where a peer's fault becomes a reason code on the wire [MQTT-4.13.1-1]."""
         if self._state is State.CONNECTED and self._version is ProtocolVersion.V5:
-            self._send(Disconnect(error.reason_code, explained(error.message)))
+            self._say_goodbye(Disconnect(error.reason_code, explained(error.message)))
         self._end(error.reason_code, will_wanted=self._state is State.CONNECTED)
+
+    def _say_goodbye(self, packet: Disconnect) -> None:
+        self._send(packet)
 
     def _end(self, reason_code: int | None, *, will_wanted: bool) -> None:
         if self._state is State.CLOSED:

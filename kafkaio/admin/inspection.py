@@ -6,8 +6,9 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from kafkaio.admin.topic_admin import TopicAdmin
+from kafkaio.admin.topic_admin import TopicAdmin, UnsupportedRequestError
 from kafkaio.offsets import Partition
+from sluicemq.kafka.errors import KafkaAccessError
 
 RETRY_SECONDS = 15.0
 """Outlasts the election after a broker is lost, but is short enough for interactive use."""
@@ -46,19 +47,23 @@ class Inspector(TopicAdmin):
         return {topic["name"]: topic["partitions"] for topic in found}
 
     def sizes(self, partitions: Mapping[str, Iterable[int]]) -> dict[str, int]:
-        """By topic, the bytes of one replica."""
+        """By topic, the bytes of one replica. A topic is left out if the cluster does not tell."""
         wanted = {name: list(numbers) for name, numbers in partitions.items()}
         largest: dict[str, dict[int, int]] = {name: {} for name in wanted}
         for folder in self.log_directories(wanted) if wanted else ():
             for (topic, number), size in folder.sizes.items():
                 sizes = largest.get(topic, {})  # Kafka 3.3 also lists topics that were not asked for
                 sizes[number] = max(size, sizes.get(number, 0))
-        return {name: sum(sizes.values()) for name, sizes in largest.items()}
+        return {name: sum(sizes.values()) for name, sizes in largest.items() if sizes}
 
     def log_directories(self, partitions: Mapping[str, list[int]] | None = None) -> list[LogDirectory]:
-        """Those of the running brokers, with these partitions or all. Empty without Describe on the cluster."""
+        """Those of the running brokers, with these partitions or all. Empty if the cluster does not tell."""
+        try:
+            brokers = self._call(lambda client: client.describe_log_dirs(partitions), RETRY_SECONDS)
+        except (UnsupportedRequestError, KafkaAccessError):
+            return []
         found = []
-        for broker in self._call(lambda client: client.describe_log_dirs(partitions), RETRY_SECONDS):
+        for broker in brokers:
             for folder in broker["log_dirs"]:
                 sizes = {
                     (topic["name"], one["partition_index"]): one["partition_size"]

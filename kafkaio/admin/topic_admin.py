@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from confluent_kafka import KafkaException
@@ -16,7 +17,7 @@ from kafka.protocol.api_key import ApiKey
 from contracts.kafka_topics import KafkaTopic
 from kafkaio.admin.python_admin import new_python_admin
 from kafkaio.metadata import Metadata
-from kafkaio.topics import TopicRejectedError
+from kafkaio.topics import TopicRejectedError, in_requests
 from sluicemq.kafka.connection import Kafka, resolve
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 
@@ -27,6 +28,10 @@ _REASSIGNMENT_POLL = 0.5
 
 Assignments = Mapping[tuple[str, int], Sequence[int]]
 """Broker ids by topic and partition."""
+
+
+class UnsupportedRequestError(KafkaNotReadyError):
+    """A service does not offer one of Apache Kafka's requests."""
 
 
 @dataclass(frozen=True)
@@ -178,9 +183,10 @@ class TopicAdmin:
 
     def configure(self, settings: Mapping[str, dict[str, str]]) -> None:
         """Change these settings, by topic; other settings stay."""
-        if not settings:
-            return
-        resources = [ConfigResource("topic", name, config) for name, config in settings.items()]
+        for names in in_requests(settings, lambda name: len(settings[name])):
+            self._configure([ConfigResource("topic", name, settings[name]) for name in names])
+
+    def _configure(self, resources: list[ConfigResource]) -> None:
         results = self._call(lambda client: client.alter_configs(resources, raise_on_unknown=False))
         for name, result in results["topic"].items():
             if result != "OK":
@@ -191,9 +197,10 @@ class TopicAdmin:
 
     def reassign(self, assignments: Assignments) -> None:
         """Start moving partitions to these replicas."""
-        if not assignments:
-            return
-        wanted = {TopicPartition(*key): replicas for key, replicas in assignments.items()}
+        for partitions in in_requests(assignments):
+            self._reassign({TopicPartition(*partition): assignments[partition] for partition in partitions})
+
+    def _reassign(self, wanted: Mapping[TopicPartition, Sequence[int]]) -> None:
         for partition, error in self._call(
             lambda client: client.alter_partition_reassignments(wanted)
         ).items():
@@ -211,16 +218,16 @@ class TopicAdmin:
         """Delete topics; return those that existed."""
         deleted = []
 
-        def request(client: KafkaAdminClient) -> None:
-            for result in client.delete_topics(list(names), raise_errors=False)["topics"]:
+        def request(some: list[str], client: KafkaAdminClient) -> None:
+            for result in client.delete_topics(some, raise_errors=False)["topics"]:
                 error = errors.for_code(result["error_code"])
                 if error is errors.NoError:
                     deleted.append(result["name"])
                 elif error is not errors.UnknownTopicOrPartitionError:
                     raise error(f"cannot delete {result['name']}")
 
-        if names:
-            self._call(request)
+        for some in in_requests(names):
+            self._call(partial(request, some))
         return deleted
 
     @contextmanager
@@ -242,6 +249,11 @@ class TopicAdmin:
             except KafkaNotReadyError:
                 if time.monotonic() >= deadline:
                     raise
+            except errors.IncompatibleBrokerVersion as error:
+                raise UnsupportedRequestError(
+                    f"Kafka at {self.connection} lacks a request that this needs ({error}):"
+                    " see docs/kafka.md#managed-services"
+                ) from error
             except errors.AuthorizationError as error:
                 raise KafkaAccessError(
                     f"Kafka denied the request ({str(error)[:120]}): grant this user the ACLs in docs/topics.md"

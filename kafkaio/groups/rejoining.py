@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import threading
 import time
+from contextlib import closing
 
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.groups.role import GroupSpec
@@ -21,7 +22,11 @@ _POLL = 0.5  # seconds
 
 def await_recovery(spec: GroupSpec, stopping: threading.Event) -> None:
     """Wait until the node may join again: briefly if the group has not moved on without it, as after an outage."""
-    describer = GroupDescriber(spec.kafka, spec.group, spec.topic)
+    with closing(GroupDescriber(spec.kafka, spec.group, spec.topic)) as describer:
+        _await_recovery(spec, stopping, describer)
+
+
+def _await_recovery(spec: GroupSpec, stopping: threading.Event, describer: GroupDescriber) -> None:
     seconds, cut_off_at = _RECOVERY_REQUESTS * describer.round_trip.request_seconds, time.monotonic()
     while not stopping.wait(_POLL):
         if spec.is_cut_off():

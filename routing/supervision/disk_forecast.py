@@ -12,6 +12,7 @@ from kafkaio.offsets import Partition
 
 _AVERAGE_SECONDS = 6 * 3_600.0  # a burst or a quiet hour should not decide a forecast of days
 _NAMED = 3
+_AS_THE_WHOLE = -2  # a local retention that equals the whole one
 
 Settings = Mapping[str, Mapping[str, str]]
 """Kafka's settings, by topic."""
@@ -64,9 +65,15 @@ class DiskForecast:
 def _most_bytes(config: Mapping[str, str], rate: float) -> float:
     """Kafka deletes whole segments, so a partition holds up to one more than its retention."""
 
+    def setting(name: str) -> int:
+        """With tiered storage, the disk has only the local part."""
+        is_tiered = config.get("remote.storage.enable") == "true"
+        local = int(config.get(f"local.{name}", _AS_THE_WHOLE)) if is_tiered else _AS_THE_WHOLE
+        return int(config.get(name, -1)) if local == _AS_THE_WHOLE else local
+
     def limit(name: str) -> float:
-        milliseconds, size = (int(config.get(f"{name}.{unit}", -1)) for unit in ("ms", "bytes"))
-        return min((one for one in (rate * milliseconds / 1_000, size) if one >= 0), default=math.inf)
+        limits = rate * setting(f"{name}.ms") / 1_000, setting(f"{name}.bytes")
+        return min((size for size in limits if size >= 0), default=math.inf)
 
     return limit("retention") + limit("segment")
 

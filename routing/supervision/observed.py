@@ -29,7 +29,13 @@ _FIRST_PAUSE = 10.0  # seconds; the first query needs the CPU, and a new cluster
 
 @contextmanager
 def observed(
-    supervisor: Supervisor, jvm: Jvm, trigger: str, address: Address | None, router_id: str | None
+    supervisor: Supervisor,
+    jvm: Jvm,
+    trigger: str,
+    address: Address | None,
+    router_id: str | None,
+    *,
+    watches_disk: bool = True,
 ) -> Iterator[None]:
     """Monitor the router for the length of the block, and serve HTTP if there is an address.
 
@@ -79,7 +85,8 @@ def observed(
             reporter.start()
             stack.callback(stop_reporting)
             stack.enter_context(watchdog.running())
-            stack.enter_context(_repeating(disks.update, disk_watch.INTERVAL_SECONDS))
+            if watches_disk:
+                stack.enter_context(_repeating(disks.update, disk_watch.INTERVAL_SECONDS))
             stack.enter_context(_repeating(transactions.update, transaction_watch.INTERVAL_SECONDS))
         if supervisor.hooks and (failures := supervisor.hooks.failures):
             registry.register(failures.tally)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import itertools
+import logging
 import operator
 import sys
 from collections.abc import Iterator, Mapping
@@ -28,6 +29,8 @@ from sinks.persisted.columns import separators
 from sinks.persisted.look_ahead import LookAhead
 from sinks.persisted.store import StoreSettings
 from stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
+
+_log = logging.getLogger(__name__)
 
 STEP_RECORDS = 10_000
 """Records folded at a time, or fewer if Spark's Arrow batch ends, as it does after 4 MiB. A step also ends when its
@@ -126,7 +129,10 @@ class _Folding:
                 if self._is_full() and not self._write():
                     return False
         is_written = self._write()
-        self._store.sweep(self._partition)
+        try:
+            self._store.sweep(self._partition)
+        except StoreUnavailableError as error:  # Failing would repeat the batch, and this sweep with it.
+            _log.warning("Cannot delete unused bodies now; a later batch will: %s", error)
         return is_written
 
     def _step(self, rows: pa.RecordBatch, ahead: LookAhead) -> None:

@@ -34,6 +34,8 @@ class ReadAhead:
         self._offsets = Offsets(kafka, is_cancelled=stopping.is_set)
         self._reader = RangeReader(kafka, is_cancelled=stopping.is_set)
         self._read_to: dict[int, int] = {}
+        self._unswept: set[int] = set()
+        """The partitions in which it has released messages, whose bodies may be unused now."""
         self.finished: dict[int, dict[str, ClientChanges]] = {}
         """By partition and client, the `cleared` and `deleted` offsets that the batch need not store."""
 
@@ -47,6 +49,9 @@ class ReadAhead:
                 for records in self._reader.batches(self._topic, partition, start, ends[partition]):
                     self._apply(partition, position, _events(records))
                     self._read_to[partition] = offset_of(records[-1]) + 1
+                if partition in self._unswept:
+                    self._store.sweep(partition, is_thorough=True)
+                    self._unswept.remove(partition)
         except (KafkaException, StoreUnavailableError) as error:
             _log.warning("Cannot free memory in the store; retrying: %s", error)
 
@@ -62,7 +67,9 @@ class ReadAhead:
                         stored[event.client_id].deleted.add(offset)
                     elif offset < min(event.offset, position + OFFSETS_PER_BATCH):  # bounds the memory
                         rejected[event.client_id].deleted.add(offset)
-        self._store.release(partition, stored)
+        if stored:
+            self._unswept.add(partition)
+            self._store.release(partition, stored)
 
 
 def _events(records: Iterable[Message]) -> Iterator[Event]:

@@ -62,6 +62,11 @@ COUNTED = (
         "Clients disconnected because their queue overflowed.",
         "disconnected_slow",
     ),
+    Counted(
+        "deliveries_stalled",
+        "Times that a client's deliveries stopped for an acknowledgement that it did not send.",
+        "deliveries_stalled",
+    ),
     Counted("protocol_errors", "Connections ended for a protocol violation.", "protocol_errors"),
     Counted(
         "mqtt_bytes",

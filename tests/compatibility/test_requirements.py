@@ -109,6 +109,7 @@ def test_an_old_broker_without_transactions_or_topic_ids(managed, monkeypatch, c
     )
     with caplog.at_level(logging.WARNING):
         assert subjects(cluster_problems(admin, KafkaTopics(), [])) == [
+            "Settings",
             "Topic ids",
             "Transactions",
             "Version",

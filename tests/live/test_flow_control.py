@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from typing import Any
 
@@ -12,6 +13,7 @@ from edge.mqtt.packets import ConnAck, PubAck, PubComp, Publish, PubRec, Subscri
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
+from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
 from tests.live.device import V5, device
 from tests.live.raw import Raw, raw_connection
@@ -192,3 +194,27 @@ async def test_a_queued_message_has_its_full_topic_instead_of_an_alias(
         came = [await there.next(), await there.next()]
     assert [(message.topic, message.payload) for message in came] == [(topic, b"1"), (topic, b"2")]
     assert [message.properties for message in came] == [NO_PROPERTIES] * 2
+
+
+async def test_a_slow_mqtt_3_device_reads_each_pingresp_in_time(connect, gw1, gw2, topic, client_id):
+    """It needs 25 ms for each packet, and so 15 s for the burst."""
+    keep_alive, count, loop = 5, 600, asyncio.get_running_loop()
+    async with raw_connection(gw1, 4, client_id, clean_start=False, keep_alive=keep_alive) as raw:
+        raw.send(Subscribe(1, (Subscription(topic, 1),)))
+        await raw.packet()
+        publisher = await connect(gw2)
+        await asyncio.gather(*(publisher.client.publish(topic, b"", 1) for _ in range(count)))
+        received, pinged_at, busy_until = 0, None, loop.time()
+        while received < count:
+            if pinged_at is None:
+                raw.send("C000")
+                pinged_at = loop.time()
+            [packet] = read_all([await raw.packet()], raw.version)
+            assert loop.time() - pinged_at < keep_alive
+            busy_until += 0.025
+            await asyncio.sleep(busy_until - loop.time())
+            if isinstance(packet, Publish):
+                raw.send(PubAck(packet.packet_id))
+                received += 1
+            else:
+                pinged_at = None

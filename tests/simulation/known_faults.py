@@ -9,9 +9,8 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bench.chaos.history import CONNACK, EDGE, GATEWAY, SHARED, STORE
+from bench.chaos.history import EDGE, GATEWAY
 from bench.chaos.verdict import Guarantee
-from bench.chaos.verdict.bystanders import BOUND
 from contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.topics import SHARE_PREFIX
 from tests.simulation.kafka.broker import broker
@@ -25,36 +24,6 @@ class KnownFault:
     """Some that find it. Any change to the product can change their histories, so several are better."""
     explains: Callable
     """Takes the scenario, the run and a violation."""
-
-
-def _is_trimmed_while_parked(scenario, run, violation):
-    """The store then also counts more drops than the group's absences explain."""
-    if (violation.guarantee, violation.kind) == (Guarantee.DROPS, "store"):
-        losses = (other for other in run.violations if other.guarantee == Guarantee.NO_LOSS)
-        return any(_is_trimmed_while_parked(scenario, run, loss) for loss in losses)
-    is_shared_loss = (violation.guarantee, violation.kind) == (Guarantee.NO_LOSS, "shared")
-    if not is_shared_loss or "missing" not in violation.text:
-        return False
-    name = message_in(violation.text)
-    copies = [entry for entries in _persisted_log() for entry in entries if has_message(entry, name)]
-    last = max(copies, key=lambda entry: entry.appended_at, default=None)
-    is_parked = last is not None and last.key.startswith(SHARE_PREFIX.encode())
-    return is_parked and scenario.limits.stored < 100
-
-
-def _waits_for_the_store(_scenario, run, violation):
-    wait = _wait_in(run, violation)
-    if wait is None or wait.answer not in (CONNACK, SHARED):
-        return False
-    outages = (failure for failure in run.history.failures if failure.role == STORE)
-    return any(
-        outage.began_at < wait.began_at + BOUND and wait.began_at < outage.ended_at for outage in outages
-    )
-
-
-def _waits_for_other_groups(scenario, run, violation):
-    wait = _wait_in(run, violation)
-    return wait is not None and wait.answer == SHARED and "many_groups" in scenario.features
 
 
 def _has_a_raised_qos(_scenario, run, violation):
@@ -140,29 +109,7 @@ def _published(run, name):
     return run.history.published[topic][int(number)]
 
 
-def _wait_in(run, violation):
-    """A visit's answers come one after the other, and the violation names the visit and the answer."""
-    waits = run.history.waits if violation.guarantee == Guarantee.BYSTANDERS else ()
-    own = (wait for wait in waits if violation.text.startswith(f"{wait.client}@"))
-    return next((wait for wait in own if wait.answer == violation.kind), None)
-
-
 KNOWN_FAULTS = {
-    "parked-loss": KnownFault(
-        "The store trims a share group's parked messages although a member is connected.",
-        (50, 82),
-        _is_trimmed_while_parked,
-    ),
-    "store-wait": KnownFault(
-        "The session owner and the dispatcher read the store themselves, so clean clients wait while it is away.",
-        (46, 59, 146),
-        _waits_for_the_store,
-    ),
-    "parked-stall": KnownFault(
-        "The dispatcher serves one client's many parked groups one by one, and all other groups wait.",
-        (82,),
-        _waits_for_other_groups,
-    ),
     "raised-qos": KnownFault(
         "A member that has left its share group gets a remaining message at QoS 2, although it had asked for QoS 1.",
         (),  # It is rare. Seed 91 shows it at commit ec9ac10a.
@@ -192,11 +139,6 @@ KNOWN_FAULTS = {
         "An abandoned CONNECT with Clean Start reaches the owner late, and discards the session of the next one.",
         (102, 1128),
         _follows_a_late_clean_start,
-    ),
-    "unanswered-publish": KnownFault(
-        "A connection is closed for a bad packet before its earlier publishes are answered, so they are repeated.",
-        (67, 93, 96),
-        lambda _scenario, _run, violation: violation.kind == "before a bad packet",
     ),
 }
 

@@ -26,10 +26,10 @@ TINY = {
     "coordinator.publishing.fenced_writer:_BATCH": (1, 3),
     "coordinator.publishing.route_pruner:_PRUNED_AT_ONCE": (1,),
     "coordinator.retained.cursor:_AT_ONCE": (1,),
-    "coordinator.sessions.releases:MOST_RETURNED_BYTES": (1, 2_000),
+    "coordinator.shares.parked:REMEMBERED_BYTES": (1, 2_000),
     "coordinator.sessions.returns.reader:PORTION": (2, 7),
     "coordinator.sessions.transactions:_ACKED": (2,),
-    "coordinator.shares.dispatch:PORTION": (2, 7),
+    "coordinator.shares.parked:PORTION": (2, 7),
     "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES": (4, 16),
     "edge.gateway.subscriptions.work_queue:BATCH": (5, 30),
     "kafkaio.groups.worker:BATCH": (5, 30),
@@ -41,6 +41,10 @@ TINY = {
     "coordinator.sessions.ownership:MOST_EFFECTS": (3,),
     "coordinator.sessions.ownership:MOST_WILL_BYTES": (100,),
     _RESERVED: (500,),
+    "coordinator.background_reads:_MOST_TOGETHER": (2,),
+    "coordinator.forwarding.searches:_FIRST_SPAN": (5,),
+    "edge.gateway.connections.full_window:_SLOWEST_RATE": (2,),
+    "edge.gateway.publish.router_lag:MAX_UNROUTED": (8_000, 40_000),
 }
 _SELDOM = {
     "full_sockets": {

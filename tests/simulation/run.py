@@ -32,12 +32,15 @@ from tests.simulation.features import APPLICATIONS_FILTER
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine import system
 from tests.simulation.machine.scheduler import scheduler
+from tests.simulation.shared_loops import forbid_reads
 
 RECOVERY = "Recovery"
 """In place of a guarantee: nothing exits by itself, and the cluster and its clients get over every fault."""
 _LEAST_TRAFFIC = 20.0
 _BETWEEN_FAULTS = (0.5, 4.0)
 _COUNTING = 2.0
+_DEFECTS = (AssertionError, AttributeError, LookupError, TypeError, ValueError)
+"""A node retries after these too, which could hide them."""
 
 
 @dataclass(frozen=True)
@@ -97,6 +100,8 @@ class _Timeline(logging.Handler):
         self.record(f"LOG {node} {record.levelname}: {text}")
         if record.name == "asyncio" and record.levelno >= logging.ERROR and node in self._nodes:
             self.violation(f"{node}'s event loop reported: {text.splitlines()[0]} {text.splitlines()[-1]}")
+        elif record.exc_info and isinstance(record.exc_info[1], _DEFECTS):
+            self.violation(f"{node} logged a defect: {text.splitlines()[0]} {text.splitlines()[-1]}")
         periods = [period for period in self.offline if period.component == node and period.ended_at == NEVER]
         if text.startswith("The edge is offline") and not periods:
             self.offline.append(Failure(EDGE, node, self.now()))
@@ -146,6 +151,7 @@ def _run(scenario, cluster):
     except TimeoutError as error:
         run.violations.append(Violation(RECOVERY, "start", str(error)))
         return run
+    forbid_reads(cluster)
     create_topics(KAFKA, [entity_topic(cluster.topics, APPLICATIONS_FILTER, scenario.layout.partitions)])
     asyncio.run(_drive(scenario, cluster, RunContext(options, timeline, history)))
     run.violations += [Violation(RECOVERY, "exit", crash) for crash in cluster.crashes]

@@ -61,7 +61,8 @@ class RemoteStore(stores.sql.SqlStore):
 
 
 LocalStore = stores.sql.SqlStore
-for _name in ("partition_position", "write", "release", "sweep", "backlogs", "page", "overflows", "waiting"):
+REMOTE_CALLS = ("partition_position", "write", "release", "sweep", "backlogs", "page", "overflows", "waiting")
+for _name in REMOTE_CALLS:
     setattr(RemoteStore, _name, _remote(getattr(LocalStore, _name)))
 
 

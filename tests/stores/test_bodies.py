@@ -85,6 +85,7 @@ def test_a_store_with_bodies_equals_one_without(reopen, clock, tmp_path, request
 @pytest.mark.parametrize("end", ["acknowledged", "released", "too old"])
 def test_a_body_lasts_as_long_as_its_last_message(store, clock, monkeypatch, end):
     monkeypatch.setattr("stores.redis_sweep._BODIES", 3)
+    monkeypatch.setattr("stores.sql_sweep._BODIES", 3)
     monkeypatch.setattr("stores.redis_sweep._HOLDERS", 12)
     fleet, chunks = [f"d{number}" for number in range(30)], [b"%100000d" % number for number in range(10)]
     sink(store, [broadcast(at, fleet, one) for at, one in enumerate(chunks)], 1_024)
@@ -101,6 +102,7 @@ def test_a_body_lasts_as_long_as_its_last_message(store, clock, monkeypatch, end
         store.sweep(0)
     elif end == "released":
         store.release(0, {"d20": ClientChanges(cleared=11)})
+        store.sweep(0, is_thorough=True)
     else:
         clock.now += 61
         assert store.drop_expired() == 10

@@ -37,6 +37,31 @@ def check_drops(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Ca
         yield from _check_store(evidence, excused)
         yield from _check_clean_sessions(evidence)
         yield from _check_clean_members(evidence, excused)
+        yield from _check_either_count(evidence, excused)
+
+
+def _losses(excused: Mapping[Cause, int], *excuses: Excuse) -> list[Loss]:
+    return [Loss(cause.event, cause.at, count) for cause, count in excused.items() if cause.excuse in excuses]
+
+
+def _ambiguous(excused: Mapping[Cause, int]) -> int:
+    return sum(loss.size for loss in _losses(excused, Excuse.LEFT_OR_LIMIT))
+
+
+def _check_either_count(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
+    """If the store or a member's node may have dropped a message, their counts must have it between them."""
+    if not _ambiguous(excused):
+        return
+    losses = _losses(excused, Excuse.LIMIT, Excuse.MEMBER_LEFT, Excuse.LEFT_OR_LIMIT)
+    inexact = [
+        Cause.of_failure(Excuse.MISCOUNTED, failure, "either count", evidence.history.limits.stored)
+        for failure in evidence.history.failed(0, NEVER, (STORE, GATEWAY, EDGE))
+    ]
+
+    def read(counts: DropCounts) -> int:
+        return counts.store + counts.counters.get("shared_dropped_sent", 0)
+
+    yield from _check_counted(evidence, Case(Guarantee.DROPS, "either count"), read, losses, inexact)
 
 
 def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
@@ -58,7 +83,8 @@ def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[C
         ]
     case, read = Case(Guarantee.DROPS, "store"), attrgetter("store")
     yield from _check_counted(evidence, case, read, losses, inexact)
-    yield from _check_not_more(evidence, case, read, sum(one.size for one in losses), [*surplus, *inexact])
+    most = sum(loss.size for loss in losses) + _ambiguous(excused)
+    yield from _check_not_more(evidence, case, read, most, [*surplus, *inexact])
     read_at = history.drops[-1].at if history.drops else 0
     settled_at = clock.after(max((one.at for one in losses), default=0), _SETTLING)
     if read_at < settled_at:
@@ -128,8 +154,7 @@ def _unreceived(evidence: Evidence, subscriber: Subscriber) -> int:
 
 def _check_clean_members(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
     """A group drops what it has sent at QoS 2 to a member whose session ends, even if that has just received it."""
-    left = [(cause, count) for cause, count in excused.items() if cause.excuse == Excuse.MEMBER_LEFT]
-    losses = [Loss(cause.event, cause.at, count) for cause, count in left]
+    losses = _losses(excused, Excuse.MEMBER_LEFT)
     on_lost_nodes = sum(count for cause, count in excused.items() if cause.excuse == Excuse.MEMBER_LOST)
     surplus = [
         Cause.of_end(Excuse.COUNTED_UNACKNOWLEDGED, one, one.connections[-1], _just_received(evidence, one))
@@ -137,7 +162,7 @@ def _check_clean_members(evidence: Evidence, excused: Mapping[Cause, int]) -> It
         for one in group.members
         if one.ended_at < NEVER
     ]
-    most = on_lost_nodes + sum(one.size for one in losses)
+    most = on_lost_nodes + sum(loss.size for loss in losses) + _ambiguous(excused)
     yield from _check_counter(evidence, "shared_dropped_sent", losses, most, surplus)
 
 

@@ -19,6 +19,7 @@ class Excuse(StrEnum):
     EXPIRED = "expired before it could be delivered"
     MEMBER_LOST = "clean member on a lost node"
     MEMBER_LEFT = "QoS 2 sent to a clean member that left"
+    LEFT_OR_LIMIT = "sent to a clean member that left, or above the limit"
     KEPT = "kept by a member during a failure"
     PASSED_ON = "passed on by another member"
     RESENT = "resent by its publisher"

@@ -40,15 +40,19 @@ def check_shares(evidence: Evidence) -> Iterator[Case]:
                     yield from _check_repeats(evidence, group, message, arrived)
                 elif since < message.sent_at and message.acknowledged_at < NEVER:
                     due_at = group.deadlines.due_at(message)
-                    causes = [
-                        *_ending_with_members(evidence, group, message, copies, dispatching),
-                        *group.queue.dropping(appended_from(message), message.routed_at, due_at),
-                    ]
+                    causes = list(_ending_with_members(evidence, group, message, copies, dispatching))
+                    if limits := group.queue.dropping(appended_from(message), message.routed_at, due_at):
+                        causes = [*map(_or_the_limit, causes), *limits]
                     yield case.violated(f"{message.described} is missing for {group.name}", due_at).unless(
                         *causes
                     )
         for member in persistent:
             yield from _check_offline(evidence, group, member, copies)
+
+
+def _or_the_limit(cause: Cause) -> Cause:
+    """Clients cannot tell which of the two has dropped the message, and so which count has it."""
+    return cause._replace(excuse=Excuse.LEFT_OR_LIMIT) if cause.excuse == Excuse.MEMBER_LEFT else cause
 
 
 def _check_punctual(group: Group, message: Message, first: Copy, case: Case) -> Case:

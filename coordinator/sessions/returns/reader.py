@@ -4,21 +4,19 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from heapq import merge
 from itertools import groupby
-from operator import attrgetter
 
 from contracts.application_progress import offsets_of, unfinished
 from contracts.link.application_shares import parse_group
-from contracts.persisted_log import Repeats
+from contracts.persisted_log import Repeats, is_below_qos_2
 from contracts.persisted_record import Message, decode, encode_key
 from contracts.session_event import APPLICATION
 from contracts.shared_record import is_group
 from coordinator.context import CoordinatorContext
-from coordinator.forwarding.backlogs import Backlogs
-from coordinator.sessions.releases import is_below_qos_2
+from coordinator.forwarding.backlogs import Backlogs, Queue
 from coordinator.sessions.returns.state import Portion, Read
 from kafkaio import KafkaException
 from kafkaio.batches import offset_of
@@ -45,8 +43,20 @@ class QueueReader:
         self._offsets = Offsets(context.kafka, committed=False, is_cancelled=is_cancelled)
         self._ranges = RangeReader(context.kafka, is_cancelled=is_cancelled)
 
+    def first_portions(self, reads: Sequence[Read]) -> Iterator[tuple[Read, Portion]]:
+        """Answer some reads that need a listing, one for each client, in one pass. Raises as `read` does."""
+        if self._backlogs is None:
+            yield from ((read, Portion()) for read in reads)
+            return
+        by_client = {read.client_id: read for read in reads}
+        queues = self._backlogs.read_some(list(by_client))
+        if any(queue.shared for queue in queues.values()):
+            self._require_shares_topic()
+        for client_id, queue in queues.items():
+            yield by_client[client_id], _first_portion(by_client[client_id], queue)
+
     def read(self, read: Read) -> Portion:
-        """The next portion.
+        """The next portion of any other read.
 
         Raises:
             KafkaException, KafkaNotReadyError, StoreUnavailableError: The queue cannot be read, or a group's Kafka
@@ -54,8 +64,8 @@ class QueueReader:
         """
         if read.wanted.client_type != APPLICATION:
             portion = self._of_device(read, self._backlogs) if self._backlogs else Portion()
-            if portion.returned and not self._exists(self._topics.shares):
-                raise KafkaNotReadyError(f"The Kafka topic {self._topics.shares} is missing")
+            if portion.returned:
+                self._require_shares_topic()
             return portion
         with closing(self._of_application(read)) as queue:
             portion = _portion(read, queue)
@@ -65,31 +75,26 @@ class QueueReader:
         return portion
 
     def _of_device(self, read: Read, backlogs: Backlogs) -> Portion:
-        key, wanted, offsets = read.client_id, read.wanted, read.offsets
-        floor = wanted.progress.floor
-        if offsets is None and wanted.has_ended:
-            offsets = backlogs.unfinished(key, range(floor, wanted.end or 0), has_ended=True)
-        elif offsets is None:
-            queue = backlogs.read(key)
-            queued = {
-                one.offset: one for one in queue.messages if is_group(one.filter) and one.offset >= floor
-            }
-            if wanted.end is not None:  # a connected client also gets what the store's limit has trimmed
-                declined = {
-                    at for at in offsets_of((floor, *wanted.progress.acked, wanted.end)) if at >= floor
-                }
-                stored = (one for at, one in queued.items() if at in declined)
-                unread = backlogs.messages(key, sorted(declined.intersection(queue.unread)))
-                logged = backlogs.logged(key, sorted(declined.difference(queued, queue.unread)))
-                return _portion(read, merge(stored, unread, logged, key=attrgetter("offset")))
-            trimmed = backlogs.unfinished(key, queue.trimmed)
-            if not trimmed and not queue.unread_shared:
-                return _portion(read, queued.values())
-            offsets = array("q", (at for at, _ in groupby(merge(trimmed, queued, queue.unread_shared))))
-        fetch = backlogs.logged if wanted.has_ended else backlogs.messages
+        key, wanted, fetch = read.client_id, read.wanted, backlogs.messages
+        floor, end = wanted.progress.floor, wanted.end or 0
+        if wanted.has_ended and wanted.end is not None:
+            fetch = backlogs.logged  # The store has deleted what was cleared.
+        if read.offsets is None and wanted.has_ended:
+            offsets = backlogs.cleared_shares(key, range(floor, end))
+        elif read.offsets is None:  # a connection has declined them
+            offsets = sorted(offsets_of((floor, *wanted.progress.acked, end)))
+        elif read.overflow is not None:
+            trimmed = backlogs.trimmed_shares(key, read.overflow)
+            offsets = array("q", (offset for offset, _ in groupby(merge(trimmed, read.offsets))))
+        else:
+            offsets = read.offsets
         portion = _portion(read, fetch(key, offsets[bisect_left(offsets, floor) :]))
         portion.offsets = offsets
         return portion
+
+    def _require_shares_topic(self) -> None:
+        if not self._exists(self._topics.shares):
+            raise KafkaNotReadyError(f"The Kafka topic {self._topics.shares} is missing")
 
     def _of_application(self, read: Read) -> Generator[Message, None, None]:
         topic, key, wanted = self._topics.application(read.client_id), encode_key(read.client_id), read.wanted
@@ -122,6 +127,17 @@ class QueueReader:
                 raise
             return False
         return True
+
+
+def _first_portion(read: Read, queue: Queue) -> Portion:
+    floor = read.wanted.progress.floor
+    if queue.overflow is not None and queue.overflow.shared:  # It has the oldest messages.
+        return Portion(floor, is_last=False, offsets=queue.shared, overflow=queue.overflow)
+    portion = _portion(read, (message for message in queue.messages if is_group(message.filter)))
+    portion.end = max(portion.end, floor)
+    portion.is_last = not queue.shared or queue.shared[-1] < portion.end
+    portion.offsets = queue.shared
+    return portion
 
 
 def _portion(read: Read, queue: Iterable[Message]) -> Portion:

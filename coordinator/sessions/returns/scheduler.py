@@ -1,29 +1,20 @@
-"""Runs an owner's reads of queues in the background, so that no CONNECT waits for the store or for a long queue."""
+"""Runs an owner's reads of queues in the background, so that no CONNECT waits for another client's queue (I27)."""
 
 from __future__ import annotations
 
-import logging
 import time
-from collections import deque
-from collections.abc import Callable, Collection
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Callable, Collection, Iterator
 
+from coordinator.background_reads import BackgroundReads
 from coordinator.sessions.returns.reader import QueueReader
 from coordinator.sessions.returns.state import Portion, Read, ShareReturns
 from coordinator.subscriptions.groups import ShareGroups
-from kafkaio import KafkaException
-from sluicemq.kafka.errors import KafkaNotReadyError
-from stores.errors import StoreUnavailableError
 
-log = logging.getLogger(__name__)
-
-_READS = 4  # at a time, which bounds the memory and the size of a transaction
-_RETRY = 2.0  # seconds
 _RECHECK = 0.4  # seconds between looks at the groups of members that are alone
-_EXPECTED = (KafkaException, KafkaNotReadyError, StoreUnavailableError)
 
 Results = dict[ShareReturns, list[tuple[Read, Portion | None]]]
 """By partition, the arguments of `ShareReturns.take`."""
+_Request = tuple[ShareReturns, Read]
 
 
 class ReturnScheduler:
@@ -33,15 +24,18 @@ class ReturnScheduler:
         self, reader: QueueReader, groups: ShareGroups, clock: Callable[[], float] = time.monotonic
     ) -> None:
         self._reader, self._groups, self._clock = reader, groups, clock
-        self._threads = ThreadPoolExecutor(_READS, "share-returns")
-        self._running: dict[Future[Portion], tuple[ShareReturns, Read]] = {}
-        self._failed: deque[tuple[float, ShareReturns, Read]] = deque()
-        self._recheck_at, self._turn = 0.0, 0
+        self._reads: BackgroundReads[_Request, Portion] = BackgroundReads(
+            "the messages that members return to their share groups",
+            self._list_queues,
+            lambda request: reader.read(request[1]),
+            clock,
+        )
+        self._recheck_at = 0.0
 
     @property
     def is_busy(self) -> bool:
         """Whether a result is expected soon."""
-        return bool(self._running)
+        return self._reads.is_busy
 
     def start(self, partitions: Collection[ShareReturns]) -> None:
         """Begin the reads that are due. Call it only when all effects are committed."""
@@ -49,34 +43,24 @@ class ReturnScheduler:
             self._recheck_at = self._clock() + _RECHECK
             for returns in partitions:
                 returns.check_alone(self._groups.has_taker, self._groups.version)
-        in_turn, self._turn = deque(partitions), self._turn + 1
-        in_turn.rotate(self._turn)
-        for returns in in_turn:
-            while len(self._running) < _READS and (read := returns.next_read(self._groups.has_taker)):
-                self._running[self._threads.submit(self._reader.read, read)] = returns, read
+        for returns in partitions:
+            while read := returns.next_read(self._groups.has_taker):
+                self._reads.add((returns, read), can_share=read.needs_listing)
+        self._reads.start()
 
     def results(self) -> Results:
-        """Take the finished reads. A failure is held back until it is time to retry."""
+        """Take the finished reads."""
         results: Results = {}
-        for outcome in [one for one in self._running if one.done()]:
-            returns, read = self._running.pop(outcome)
-            if (error := outcome.exception()) is None:
-                results.setdefault(returns, []).append((read, outcome.result()))
-                continue
-            if not self._failed:
-                log.warning(
-                    "Cannot return the messages of client %s to its share groups; retrying: %s",
-                    read.client_id,
-                    error,
-                    exc_info=None if isinstance(error, _EXPECTED) else error,
-                    extra={"client": read.client_id},
-                )
-            self._failed.append((self._clock() + _RETRY, returns, read))
-        while self._failed and self._failed[0][0] <= self._clock():
-            _, returns, read = self._failed.popleft()
-            results.setdefault(returns, []).append((read, None))
+        for (returns, read), portion in self._reads.take_results():
+            results.setdefault(returns, []).append((read, portion))
         return results
 
     def close(self) -> None:
         """Wait for the running reads."""
-        self._threads.shutdown(cancel_futures=True)
+        self._reads.close()
+
+    def _list_queues(self, requests: list[_Request]) -> Iterator[tuple[_Request, Portion]]:
+        """A partition that was loaded anew can repeat a client's request. The second waits for the next pass."""
+        by_client = {request[1].client_id: request for request in requests}
+        for read, portion in self._reader.first_portions([read for _, read in by_client.values()]):
+            yield by_client[read.client_id], portion

@@ -2,15 +2,19 @@
 
 A `PendingReturn` is stored for the messages that a connection has declined, and for what an ended session has left.
 An offline member needs none: its session says what was sent. A read counts only if what it was based on is unchanged.
+
+An ended DEVICE's queue is cleared only with its last return, because the sink then deletes it. The client's next
+persistent session would receive that queue, so its connection is not accepted before.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from contracts.application_progress import Progress, only, unfinished, with_completed, with_returned
+from contracts.overflow import Overflow
 from contracts.persisted_record import Message
 from contracts.session_event import APPLICATION, DEVICE, QueuedLate, SharesDeclined, Subscription
 from contracts.session_record import (
@@ -22,9 +26,10 @@ from contracts.session_record import (
     return_key,
 )
 from contracts.shared_record import is_group
-from coordinator.sessions.effects import Effect, Recover, Release, Return, Store
+from coordinator.sessions.effects import Clear, Effect, Return, Store
 
 _MOST_SPANS = 2_000  # bounds the progress record; only mixed QoS after the loss of a node needs more
+_ENDED = "ended"  # the name of the entry for an ended DEVICE's whole queue
 
 HasTaker = Callable[[str, str, str], bool]
 """Given a member, its group and its client type, whether another member can take its messages."""
@@ -44,7 +49,13 @@ class Read:
     kept_groups: frozenset[str] = frozenset()
     """Nobody else can take their messages now, so they stay in order where they are."""
     offsets: Sequence[int] | None = None
-    """The last `Portion.offsets`."""
+    overflow: Overflow | None = None
+    """Those of the last `Portion`."""
+
+    @property
+    def needs_listing(self) -> bool:
+        """Whether it is the first read of a DEVICE's whole queue."""
+        return self.wanted.client_type != APPLICATION and self.wanted.end is None and self.offsets is None
 
 
 @dataclass(slots=True)
@@ -65,6 +76,8 @@ class Portion:
     """The deduplication state at `end`, if that count needs it."""
     offsets: Sequence[int] | None = None
     """All shared messages of a long or trimmed queue. Finding them takes a pass over the store or the log."""
+    overflow: Overflow | None = None
+    """It has further shared messages, and has not been searched yet."""
 
 
 class ShareReturns:
@@ -76,7 +89,10 @@ class ShareReturns:
         subscriptions: Mapping[str, Mapping[str, Subscription]],
         progress: dict[str, Progress],
         store: Callable[[str, SessionRecord], Store],
+        answer: Callable[[str], Iterable[Effect]],
     ) -> None:
+        """`answer` accepts the connection, if any, of a session that no longer `waits_for_clearing`."""
+        self._answer = answer
         self._sessions, self._subscriptions, self._progress = sessions, subscriptions, progress
         self._store_session = store
         self._pending: dict[str, dict[str, PendingReturn]] = {}
@@ -112,6 +128,14 @@ class ShareReturns:
         """Whether a session is, or has been, in a share group."""
         filters = self._subscriptions.get(client_id, ())
         return self._sessions[client_id].has_left_group or any(map(is_group, filters))
+
+    def is_clearing(self, client_id: str) -> bool:
+        """Whether a DEVICE's queue belongs to an ended session, and will be cleared after its last return."""
+        return _ENDED in self._pending.get(client_id, ())
+
+    def waits_for_clearing(self, client_id: str) -> bool:
+        """Whether the client has a new session, which would receive that queue."""
+        return self.is_clearing(client_id) and self._has_queue(client_id)
 
     # events
 
@@ -150,27 +174,33 @@ class ShareReturns:
 
     def queued_late(self, client_id: str, event: QueuedLate) -> Iterator[Effect]:
         """A dispatcher's messages may have arrived after the last read of a DEVICE's queue."""
-        session = self._sessions.get(client_id)
-        has_queue = session is not None and session.is_persistent and session.client_type != APPLICATION
-        if has_queue:
+        if self.is_clearing(client_id):  # A new object, so that a read in progress does not count.
+            yield self.put(client_id, _ENDED, replace(self._pending[client_id][_ENDED]))
+        elif self._has_queue(client_id):
             yield self._left_group(client_id)
-        returning = [
-            range(one.progress.floor, one.end or 0)
-            for one in self._pending.get(client_id, {}).values()
-            if one.has_ended and one.client_type == DEVICE
-        ]
-        offsets = tuple(at for at in event.offsets if not any(at in some for some in returning))
-        yield Recover(client_id, offsets, has_queue)
+        else:
+            yield self.put(client_id, _ENDED, PendingReturn("", DEVICE, Progress(0), has_ended=True))
+        # Those steps find whatever is still queued. An earlier session's end may have cleared the rest.
+        if offsets := sorted(set(event.offsets)):
+            late = PendingReturn("", DEVICE, only(offsets), end=offsets[-1] + 1, has_ended=True)
+            yield self.put(client_id, f"late:{offsets[0]}", late)
 
-    def application_ended(self, client_id: str, sent: tuple[int, ...] | None) -> Iterator[Effect]:
-        """Call it before the session's state is deleted. Its Kafka topic stays until the entry is done."""
-        progress = self._progress.get(client_id)
-        if progress is None:
+    def ended(self, client_id: str, sent: tuple[int, ...] | None) -> Iterator[Effect]:
+        """Call it before the session's state is deleted. Its queue stays until the entry is done."""
+        session = self._sessions[client_id]
+        if (progress := self._progress.get(client_id)) is not None:
+            name, client_type = session.connection, APPLICATION
+        elif (
+            self._has_queue(client_id)
+            and self.may_have_messages(client_id)
+            and not self.is_clearing(client_id)
+        ):
+            name, client_type, progress = _ENDED, DEVICE, Progress(0)
+        else:
             return
-        connection = self._sessions[client_id].connection
         pending = PendingReturn(
-            connection=connection,
-            client_type=APPLICATION,
+            connection=session.connection,
+            client_type=client_type,
             progress=progress,
             end=None,  # Return the whole queue.
             sent=sent or (),
@@ -178,26 +208,12 @@ class ShareReturns:
             below_qos_2=self._below_qos_2(client_id),
             has_ended=True,
         )
-        yield self.put(client_id, connection, pending)
-
-    def device_ended(self, release: Release, trimmed: range) -> Store:
-        """The log has shared messages of an ended session at these offsets, which its end has not returned."""
-        pending = PendingReturn(
-            connection="",
-            client_type=DEVICE,
-            progress=Progress(trimmed.start),
-            end=trimmed.stop,
-            sent=release.sent or (),
-            is_sent_unknown=release.sent is None,
-            below_qos_2=release.below_qos_2,
-            has_ended=True,
-        )
-        return self.put(release.client_id, f"trimmed:{trimmed.start}", pending)
+        yield self.put(client_id, name, pending)
 
     def application_began(self, client_id: str, start: int) -> Iterator[Effect]:
         """A new session reads the topic from this offset, so that of an earlier one ends there."""
         for name, pending in list(self._pending.get(client_id, {}).items()):
-            if pending.end is None:
+            if pending.client_type == APPLICATION and pending.end is None:
                 yield self.put(client_id, name, replace(pending, end=start))
 
     # reads
@@ -268,6 +284,7 @@ class ShareReturns:
         is_beginning = (
             session is not None
             and (session.state, session.client_type, session.is_persistent) == (CONNECTED, APPLICATION, True)
+            and read.wanted.client_type == APPLICATION
             and read.wanted.end is None  # the topic may have the new session's messages already
         )
         return not is_beginning and self._pending.get(read.client_id, {}).get(read.name) is read.wanted
@@ -287,11 +304,15 @@ class ShareReturns:
             portion.without_topic,
             portion.discarded,
         )
-        if portion.is_last:
-            yield self.put(client_id, name, None)
-        else:
+        if not portion.is_last:
             rest = self._due[client_id] = _rest(read, portion)
             yield self.put(client_id, name, rest.wanted)
+            return
+        yield self.put(client_id, name, None)
+        if name == _ENDED:
+            yield Clear(client_id, is_leftovers=not wanted.connection)
+            if self._has_queue(client_id):
+                yield from self._answer(client_id)
 
     def _take_offline(self, read: Read, portion: Portion) -> Iterator[Effect]:
         client_id, progress = read.client_id, read.progress
@@ -313,6 +334,11 @@ class ShareReturns:
     def _left_group(self, client_id: str) -> Store:
         session = replace(self._sessions[client_id], has_left_group=True, has_returned=False)
         return self._store_session(client_id, session)
+
+    def _has_queue(self, client_id: str) -> bool:
+        """Whether the client has a session whose messages are in `tbmq.msg.persisted`."""
+        session = self._sessions.get(client_id)
+        return session is not None and session.is_persistent and session.client_type != APPLICATION
 
     def _is_unread(self, client_id: str) -> bool:
         session = self._sessions.get(client_id)
@@ -339,4 +365,9 @@ class ShareReturns:
 def _rest(read: Read, portion: Portion) -> Read:
     progress = read.wanted.progress
     progress = replace(progress, floor=portion.end, marks=portion.marks or progress.marks)
-    return replace(read, wanted=replace(read.wanted, progress=progress), offsets=portion.offsets)
+    return replace(
+        read,
+        wanted=replace(read.wanted, progress=progress),
+        offsets=portion.offsets,
+        overflow=portion.overflow,
+    )

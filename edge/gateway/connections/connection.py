@@ -15,6 +15,7 @@ from uvloop.loop import TCPTransport  # type: ignore[attr-defined]
 
 from edge.gateway.connections.client_state import ClientState
 from edge.gateway.connections.drop_log import count_dropped
+from edge.gateway.connections.full_window import FullWindow, first_window
 from edge.gateway.connections.handler import Handler
 from edge.gateway.connections.initial_messages import InitialMessages, Progress
 from edge.gateway.connections.outbox import Outbox
@@ -57,6 +58,7 @@ _PACKET_COST = 8  # what any other waiting packet counts towards that
 _WHOLE_BYTES = SHARED_BYTES // 4  # if all frames are smaller, each is a whole packet
 _LAST_WRITE_BYTES = 128 << 10  # a closing transport gets no more at once, because it copies shared payloads
 _UNREAD_ANSWER_BYTES = 65_536  # reading pauses above this, because each packet would add to them (I10)
+_ANSWER_TIMEOUT = 10.0  # seconds that an ended connection stays open for the answers to its publishes
 _CLOSE_TIMEOUT = 5.0  # seconds for a client to read the last output and close its side
 
 
@@ -64,6 +66,7 @@ class Connection(ClientState, asyncio.Protocol):
     """The shell; `core` is the protocol's state."""
 
     __slots__ = (
+        "_answer_timer",
         "_budget",
         "_dirty",
         "_drain_timer",
@@ -85,6 +88,7 @@ class Connection(ClientState, asyncio.Protocol):
         "_unsent",
         "core",
         "drains",
+        "full_window",
         "is_backlog_full",
         "is_congested",
         "is_paused",
@@ -115,6 +119,7 @@ class Connection(ClientState, asyncio.Protocol):
         """Whether reading is paused because too many of its packets wait."""
         self.is_congested = False
         """Whether its socket is full, so that messages that can wait should."""
+        self.full_window: FullWindow | None = None
         self.drains = 0
         """How often its full socket has had room again."""
         self.is_slow = False
@@ -148,6 +153,7 @@ class Connection(ClientState, asyncio.Protocol):
         self._undecoded_bytes = 0
         self._stall_timer: asyncio.TimerHandle | None = None
         self._drain_timer: asyncio.TimerHandle | None = None
+        self._answer_timer: asyncio.TimerHandle | None = None
 
     # asyncio's side
 
@@ -177,7 +183,7 @@ class Connection(ClientState, asyncio.Protocol):
         transport = self._transport
         if transport is None:
             return False
-        if self.core.is_draining and transport.can_write_eof():
+        if (self.core.is_draining or self.core.is_answering) and transport.can_write_eof():
             return True
         self._write_rest(transport)
         self._limit_closing(transport)
@@ -361,13 +367,42 @@ class Connection(ClientState, asyncio.Protocol):
             self._loop.call_soon(self._advance)
         if self.on_flush is not None:
             self.on_flush()
+        if core.is_answering:
+            self._await_answers()
         if transport is None or transport.is_closing():
             if core.is_draining:
                 core.data_to_send()  # Deliveries must not accumulate for a client that is gone.
             return
+        if self.full_window is None and core.is_window_full and core.state is State.CONNECTED:
+            self.full_window = FullWindow(self, self._outbox.counters)
         self.write_output()
         if core.close_wanted and not self._lingers and not transport.is_closing():
             self._close(transport)  # once: asyncio's TLS transport fails on a second close
+
+    def _await_answers(self) -> None:
+        """A fenced connection's publishes get no answer."""
+        if not self.unconfirmed or self.is_fenced or self._transport is None:
+            self._stop_answering()
+        elif self._answer_timer is None:
+            self._answer_timer = self._loop.call_later(_ANSWER_TIMEOUT, self._answers_overdue)
+
+    def _stop_answering(self) -> None:
+        self.core.stop_answering()
+        if self._answer_timer is not None:
+            self._answer_timer.cancel()
+
+    def _answers_overdue(self) -> None:
+        self._stop_answering()
+        self.changed()
+
+    def continue_deliveries(self) -> None:
+        """Send the messages that have waited for the in-flight window or a rate limit."""
+        self.core.continue_deliveries()
+        self.react()
+        if self.feed is not None:
+            self.feed.pump()
+        if self.wants_more is not None:
+            self.wants_more()
 
     def write_output(self) -> None:
         """Pass the core's output to the socket now. Afterwards that is congested, or nothing waits."""
@@ -483,6 +518,7 @@ class Connection(ClientState, asyncio.Protocol):
 
     def accepted(self) -> None:
         """After the core has accepted the client, handle pipelined packets and start the keep alive."""
+        self.core.resize_window(first_window(self.core))
         self._handler.accepted(self)
         self._advance()
         self._watch_deadline()
@@ -639,6 +675,8 @@ class Connection(ClientState, asyncio.Protocol):
     def _delivery_completed(self, event: DeliveryCompleted) -> None:
         if self.tracer is not None:
             self.tracer.completed(self, event)
+        if self.full_window is not None:
+            self.full_window.acknowledged()
         if self.feed is not None:
             self.feed.completed(event)
         if self.wants_more is not None:
@@ -654,6 +692,8 @@ class Connection(ClientState, asyncio.Protocol):
     def _ended(self, event: ConnectionEnded) -> None:
         if self._initial is not None:
             self._initial.close()
+        if self.full_window is not None:
+            self.full_window.close()
         self.forget_old_history()
         self._initial = self._early_answer = self.feed = None
         self._cancel_stall_timer()

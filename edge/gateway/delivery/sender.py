@@ -21,6 +21,7 @@ from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.unsent import WRITE_BYTES
 from edge.gateway.delivery.decoding import Decoder, decode
 from edge.gateway.delivery.large_writes import Claim, LargeWrites
+from edge.gateway.delivery.taken_ids import TakenIds
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.matching.local import FindSubscriptions, Subscription
@@ -28,6 +29,7 @@ from edge.gateway.matching.overlaps import together
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
+from edge.mqtt.protocol import MAXIMUM_PACKET_ID
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import QOS
 from telemetry.counters import Counters
@@ -81,6 +83,8 @@ class Sender:
         self.sends_positions = connection.handle is not None and connection.handle.is_integration
         self.is_waiting = False
         """Whether the next message needs one of the `reserved` ids."""
+        self._latest_id = 0
+        self._taken_ids: TakenIds | None = None
         self._uncertain_sent = 0
         self._may_be_open = False
         """Whether an earlier connection may have sent the latest message, at its own QoS."""
@@ -108,18 +112,54 @@ class Sender:
             self._is_writing = False
             self._writes.release(self.connection)
 
-    def can_send(self, offset: int) -> bool:
-        """Whether the window has room and this offset's packet id is free."""
+    def can_send(self, offset: int, message: Message | None = None) -> bool:
+        """Whether the window has room, and there is a packet id for the message at this offset.
+
+        Without the message, the answer is yes if there may be one.
+        """
+        return self._is_free(offset) or self._may_take_another_id(offset, message)
+
+    def can_release(self, offset: int) -> bool:
+        """The same for a PUBREL, which needs its own id."""
+        return self._is_free(offset) or self._may_take_another_id(offset, None, is_release=True)
+
+    def _is_free(self, offset: int) -> bool:
         number = self.id_of(offset)
         self.is_waiting = number in self.reserved
         return not self.is_waiting and self.connection.core.can_deliver_as(number)
+
+    def _may_take_another_id(self, offset: int, message: Message | None, *, is_release: bool = False) -> bool:
+        core = self.connection.core
+        if not core.has_room or (holder := core.session.outbound.get(self.id_of(offset))) is None:
+            return False
+        self._taken_ids = self._taken_ids or TakenIds(self.connection, self._counters)
+        return self._taken_ids.may_pass(
+            holder,
+            is_overtaken=core.session.outbound.get(self._latest_id) is None,
+            needs_own_id=is_release or (message is not None and self._may_be_qos_2(message)),
+        )
+
+    def _may_be_qos_2(self, message: Message) -> bool:
+        if (QOS, b"2") not in message.headers:
+            return False
+        matching = self._find(None if is_copy(message.source_partition) else message.topic, message.filter)
+        has_changed = self.connection.history is not None or not matching
+        return has_changed or any(subscription.qos == 2 for subscription in matching.values())
+
+    def _free_id(self, offset: int) -> int:
+        """The message's own id if that is free. Otherwise one that was used last, and so is needed last."""
+        number = self.id_of(offset)
+        while number in self.reserved or not self.connection.core.can_deliver_as(number):
+            number = number - 1 or MAXIMUM_PACKET_ID
+        return number
 
     def completion(self, packet_id: int, pump: Callable[[], None]) -> Callable[[], None] | None:
         """What to call when the end of a delivery is durable; None if its packet id is already free."""
         return partial(self._free, packet_id, pump) if packet_id in self.reserved else None
 
     def release(self, offset: int) -> None:
-        """Send PUBREL for a PUBREC of an earlier connection; check `can_send` first."""
+        """Send PUBREL for a PUBREC of an earlier connection; check `can_release` first."""
+        self._latest_id = self.id_of(offset)
         self.reserved.add(self.id_of(offset))
         self.connection.core.resume_release(self.id_of(offset), OutgoingMessage(_UNKNOWN, tag=offset))
 
@@ -134,7 +174,7 @@ class Sender:
         Without a PUBREL, the client would ignore the next message with that packet id (I5). So log the message as
         received, and then call the result, as after `reception`.
         """
-        if not (self._may_be_open and (QOS, b"2") in message.headers and self.can_send(message.offset)):
+        if not (self._may_be_open and (QOS, b"2") in message.headers and self._is_free(message.offset)):
             return None
         number, placeholder = self.id_of(message.offset), OutgoingMessage(_UNKNOWN, tag=message.offset)
         self.connection.core.resume_release(number, placeholder, is_recorded=False)
@@ -238,8 +278,9 @@ class Sender:
             return None
         if self.sends_positions:
             _add_position(outgoing, message)
+        number = self.id_of(message.offset) if self._taken_ids is None else self._free_id(message.offset)
         outcome = self.connection.core.deliver_as(
-            self.id_of(message.offset),
+            number,
             outgoing,
             qos,
             # [MQTT-3.3.1-12], [MQTT-3.3.1-13]; a copy of a retained message has it always, [MQTT-3.3.1-8] of 3.1.1
@@ -248,6 +289,8 @@ class Sender:
             dup=dup,
             now=now,
         )
+        if outcome is DeliveryOutcome.SENT:
+            self._latest_id = number
         if not is_shared:
             outgoing.drop_content()  # the next connection would read it from the log
         return outcome

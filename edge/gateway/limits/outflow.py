@@ -70,10 +70,4 @@ class Outflow:
 
     def _resume(self) -> None:
         self._timer = None
-        connection = self._connection
-        connection.core.continue_deliveries()
-        connection.react()
-        if connection.feed is not None:
-            connection.feed.pump()
-        if connection.wants_more is not None:
-            connection.wants_more()
+        self._connection.continue_deliveries()

@@ -8,6 +8,7 @@ up to twice the budget.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.pending import PendingPublish
@@ -21,7 +22,9 @@ _RECHECK = 1.0  # seconds between checks of a paused client
 class Budgets:
     """Publishes that wait for the router have a second budget of the same size, so they pause no other client."""
 
-    def __init__(self, max_bytes: int, round_trip: RoundTrip) -> None:
+    def __init__(self, max_bytes: int, round_trip: RoundTrip, is_held: Callable[[Connection], bool]) -> None:
+        """`is_held` tells whether a paused client has to wait for the router too."""
+        self._is_held = is_held
         self._round_trip = round_trip
         self._max_total, self._max_client = max_bytes, max_bytes // _CLIENT_SHARE
         self._held = self._postponed = 0
@@ -42,7 +45,7 @@ class Budgets:
         if self._held + size > self._max_total or connection.held_bytes + size > self._max_client:
             if message.qos == 0 and self._is_stalled:
                 return False
-            self._pause(connection)
+            self.pause(connection)
         self._held += size
         connection.held_bytes += size
         return True
@@ -54,7 +57,7 @@ class Budgets:
             self._postponed += message.size
             self._held -= message.size
             self._progress_at = self._loop.time()
-            self._resume_paused()
+            self.resume_paused()
         return message.is_postponed
 
     def refund(self, message: PendingPublish) -> None:
@@ -66,28 +69,32 @@ class Budgets:
             self._held -= message.size
         message.connection.held_bytes -= message.size
         if self._paused:
-            self._resume_paused()
+            self.resume_paused()
 
-    @property
-    def _is_stalled(self) -> bool:
-        return self._loop.time() - self._progress_at > self._round_trip.limit(_STALL)
-
-    def _pause(self, connection: Connection) -> None:
+    def pause(self, connection: Connection) -> None:
+        """Stop reading a client until `resume_paused` finds room for it."""
         if connection not in self._paused:
             connection.pause_reading()
             self._paused.add(connection)
             self._loop.call_later(_RECHECK, self._resume_if_stalled, connection)
 
-    def _resume_paused(self) -> None:
-        if self._held < self._max_total // 2:
-            for connection in [one for one in self._paused if one.held_bytes <= self._max_client // 2]:
+    def resume_paused(self) -> None:
+        """Read the paused clients again, as far as there is room."""
+        if self._held >= self._max_total // 2:
+            return
+        for connection in list(self._paused):
+            if connection.held_bytes <= self._max_client // 2 and not self._is_held(connection):
                 self._resume(connection)
+
+    @property
+    def _is_stalled(self) -> bool:
+        return self._loop.time() - self._progress_at > self._round_trip.limit(_STALL)
 
     def _resume_if_stalled(self, connection: Connection) -> None:
         if connection not in self._paused:
             return
         has_room = connection.held_bytes < 2 * self._max_client and self._held < 2 * self._max_total
-        if self._is_stalled and has_room:
+        if self._is_stalled and has_room and not self._is_held(connection):
             self._resume(connection)
         else:
             self._loop.call_later(_RECHECK, self._resume_if_stalled, connection)

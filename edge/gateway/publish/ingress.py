@@ -12,6 +12,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.budgets import Budgets
 from edge.gateway.publish.pending import PendingPublish
+from edge.gateway.publish.router_lag import RouterLag
 from edge.gateway.tracing.tracing import Tracing
 from edge.mqtt.packets import Publish
 from edge.mqtt.payload_format import is_as_indicated
@@ -37,13 +38,18 @@ class Ingress:
         tracing: Tracing,
         watchdog: StallWatchdog,
         on_durable: Callable[[int, int], None],
+        request_probe: Callable[[], None] = lambda: None,
     ) -> None:
         """`on_durable` gets the partition and offset of a client's publish, if the link reports them."""
         self.watchdog = watchdog
         self._link, self._counters = context.link, context.counters
         self._tracing = tracing
         self._on_durable = on_durable
-        self._budgets = Budgets(context.config.max_held_bytes, round_trip(context.config.connection))
+        kafka = round_trip(context.config.connection)
+        self.router_lag = RouterLag(context.link, request_probe, kafka, lambda: self._budgets.resume_paused())
+        self._budgets: Budgets = Budgets(context.config.max_held_bytes, kafka, self.router_lag.holds)
+        self._is_spooling = context.spool is not None
+        """A spool takes publishes at its own pace, and forwards them at the link's."""
         self._checks_format = context.config.check_payload_format
         self._max_record = max(context.config.max_packet_size, MAX_PACKET_BYTES) + ENVELOPE_BYTES
 
@@ -106,6 +112,8 @@ class Ingress:
                 self._on_durable(result.partition, result.offset)  # later subscriptions start after it (I15)
             elif message.topic.startswith(DELAYED_PREFIX):
                 self._counters.delayed_accepted += 1
+            if not self._is_spooling and self.router_lag.written(connection, message.size):
+                self._budgets.pause(connection)
         self._budgets.refund(message)
         if connection.settled is not None and not connection.held_bytes:
             connection.settled()

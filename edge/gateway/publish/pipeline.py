@@ -67,11 +67,16 @@ class PublishPipeline:
     ) -> None:
         self.reserve = reserve
         self._session_events, self._spool = session_events, context.spool
-        self.ingress = Ingress(context, tracing, watchdog, offsets.published)
+        self.probes = Probes(context.link)
+        self.ingress = Ingress(context, tracing, watchdog, offsets.published, self.probes.request)
         self.admission = Admission(
             self.ingress, context.counters, may_delay=context.config.delayed_available, reserve=reserve
         )
-        self.probes = Probes(context.link)
+
+    def probe_answered(self, answer: ProbeAnswer) -> None:
+        """Handle an answer from the downlink."""
+        self.probes.answered(answer)
+        self.ingress.router_lag.answered(answer)
 
     def release(self, connection: Connection, packet_id: int) -> None:
         """Log a persistent session's PUBREL before PUBCOMP, so that the packet id is free when it is reused (I5)."""

@@ -7,7 +7,6 @@ import random
 from collections import defaultdict
 from functools import partial
 from itertools import count
-from types import SimpleNamespace
 
 from contracts import persisted_record, session_event, session_record, shared_record, subscription_record
 from contracts.application_progress import Progress, ranges_of
@@ -15,7 +14,7 @@ from contracts.application_shares import consumer_group, source_of
 from contracts.consumer_groups import intake_group, sessions_group
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PartitionFold
+from contracts.persisted_log import ClearedMessages, PartitionFold, is_shared
 from contracts.persisted_record import EventKind
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.record_format import Sharing
@@ -33,10 +32,8 @@ from contracts.session_event import (
 from contracts.session_subscriptions import record_of
 from contracts.share_strategies import Strategies
 from contracts.will_record import Will
-from coordinator.forwarding.backlogs import Queue
-from coordinator.sessions.effects import PublishWill, Release, Store
+from coordinator.sessions.effects import Clear, PublishWill, Return, Store
 from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.releases import Releases
 from coordinator.sessions.returns.reader import _portion
 from coordinator.shares.applications.dispatch import GroupPartition
 from coordinator.shares.dispatch import SharedMessage, receiver
@@ -73,9 +70,6 @@ class SimulatedCluster:
         self.finished = {name: set() for name in RECEIVERS}
         self.moving = 0
         """How many components have written messages to a new place, and not yet removed them from the old one."""
-        self._releases = Releases(
-            SimpleNamespace(read_all=self._read, since_all=self._since_all, logged=self._logged)
-        )
         self._levels = self.random.choice(((1,), (1, 2)))
         self._numbers = count()
         self._owner = Ownership()
@@ -176,14 +170,16 @@ class SimulatedCluster:
 
     def _return_queue(self):
         if self.random.random() < 0.3 and (read := self._owner.returns.next_read(lambda *_: True)):
-            end = read.wanted.end
-            queue = (
-                one for one in self._queue(read.client_id, with_done=True) if end is None or one.offset < end
-            )
-            self._commit(self._owner.returns.take(read, _portion(read, queue)))
+            wanted = read.wanted
+            if wanted.client_type != APPLICATION and wanted.has_ended and wanted.end is not None:
+                queue = self._cleared(read.client_id, range(wanted.progress.floor, wanted.end))
+            else:
+                queue = self._queue(read.client_id, with_done=True)
+                queue = [message for message in queue if wanted.end is None or message.offset < wanted.end]
+            self._commit(list(self._owner.returns.take(read, _portion(read, queue))))
 
     def _commit(self, effects):
-        for returned in self._releases.returns(effects, None):
+        for returned in (effect for effect in effects if isinstance(effect, Return)):
             offsets = [one.offset for one in returned.messages]
             for one in returned.messages:
                 self._return(one)
@@ -199,7 +195,7 @@ class SimulatedCluster:
                 self.kafka.produce(TOPICS.sessions, value, effect.key, headers, partition)
                 if getattr(record, "due_at_ms", None):
                     self.acknowledged.add(record.will.payload)
-            elif isinstance(effect, Release):
+            elif isinstance(effect, Clear):
                 self._log_event(effect.client_id, EventKind.CLEARED)
             elif isinstance(effect, PublishWill):
                 self.kafka.produce(TOPICS.publishes, effect.stored.will.payload, b"t", headers_at(1))
@@ -382,14 +378,10 @@ class SimulatedCluster:
         changes = self._fold(partition, self._folds[partition]).clients.get(key)
         return list(changes.added.values()) if changes else []
 
-    def _read(self, keys):
-        return [(key, Queue(self._queue(key), range(0))) for key in keys]
-
-    def _since_all(self, starts):
-        return [one for key, start in starts.items() for one in self._records_since(key, start)]
-
-    def _logged(self, key, offsets):
-        return [one for one in self._records_since(key, offsets[0]) if one.offset in offsets]
+    def _cleared(self, key, offsets):
+        found, records = ClearedMessages(offsets, is_shared), self._records_since(key, offsets.start)
+        any(map(found.take, records))
+        return [record for record in records if record.offset in found.offsets]
 
     def _records_since(self, key, start):
         records = self.kafka.read(TOPICS.persisted, partition_of(key.encode(), PARTITIONS), start)

@@ -26,7 +26,7 @@ from contracts.session_event import (
     Unsubscribed,
     WillBegun,
 )
-from contracts.session_record import decode_key
+from contracts.session_record import PendingReturn, decode_key
 from contracts.will_record import Will
 from coordinator.sessions.effects import (
     Answer,
@@ -34,7 +34,6 @@ from coordinator.sessions.effects import (
     Disconnect,
     Effect,
     PublishWill,
-    Release,
     RemoveTopic,
     Reply,
     Store,
@@ -44,6 +43,7 @@ from coordinator.sessions.effects import (
     without_superseded,
 )
 from coordinator.sessions.ownership import MOST_WILL_BYTES, Ownership
+from coordinator.sessions.returns.state import Portion
 
 ID = "id"
 
@@ -437,23 +437,43 @@ def member_of_a_group(expiry: int = 100) -> Ownership:
     return owned
 
 
-def released(effects: Sequence[Effect]) -> list[Effect]:
-    return [effect for effect in effects if isinstance(effect, Release | Clear | Subscribe)]
+def released(effects: Sequence[Effect]) -> list:
+    """What happens to a member's queue and subscriptions. A return is shown as the offsets that were sent."""
+    shown = []
+    for effect in effects:
+        if isinstance(effect, Clear | Subscribe):
+            shown.append(effect)
+        elif isinstance(effect, Store) and isinstance(effect.record, PendingReturn):
+            shown.append(None if effect.record.is_sent_unknown else effect.record.sent)
+    return shown
 
 
-def test_the_end_of_a_members_session_releases_its_shared_messages() -> None:
+def test_the_end_of_a_members_session_returns_its_shared_messages() -> None:
     owned = member_of_a_group()
     effects = owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, 0, (7, 9)), 0)
     assert released(effects) == []  # It may come back.
-    assert released(owned.apply(ID, connect("c2", clean=True, expiry=100), 1)) == [
-        Release(ID, (GROUP,), (7, 9))
-    ]
+    assert released(owned.apply(ID, connect("c2", clean=True, expiry=100), 1)) == [(7, 9)]
     owned = member_of_a_group()
     effects = owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", 0, 0, 0, (7,)), 0)
-    assert released(effects) == [Release(ID, (GROUP,), (7,))]
+    assert released(effects) == [(7,)]
     owned = member_of_a_group()
     owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, 0, (7,)), 0)
-    assert released(owned.expire(100_000)) == [Release(ID, (GROUP,), (7,))]
+    assert released(owned.expire(100_000)) == [(7,)]
+
+
+@pytest.mark.parametrize("expiry", [0, 100])
+def test_only_a_session_that_would_get_an_ended_members_queue_waits_for_its_return(expiry: int) -> None:
+    owned = member_of_a_group()
+    owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, 0), 0)
+    at_once = owned.apply(ID, connect("c2", clean=True, expiry=expiry), 1)
+    afterwards = list(owned.returns.take(owned.returns.next_read(lambda *_: True), Portion()))
+    assert Clear(ID) in afterwards
+    answers = [
+        [effect.answer for effect in effects if isinstance(effect, Answer)]
+        for effects in (at_once, afterwards)
+    ]
+    [granted], others = reversed(answers) if expiry else answers
+    assert (granted.connection, granted.session_present, others) == ("c2", False, [])
 
 
 def unfed(connection: str, node: str = "gw1", will_delay: int = 0) -> SessionEvent:
@@ -506,7 +526,7 @@ def test_a_lost_gateways_members_are_offline() -> None:
     owned = member_of_a_group()
     assert released(owned.lose(("gw1", "gw1-boot"), 0)) == [Subscribe(ID, "gw1", GROUP)]
     # Its sent offsets are unknown.
-    assert released(owned.expire(100_000)) == [Release(ID, (GROUP,), None)]
+    assert released(owned.expire(100_000)) == [None]
 
 
 def test_a_lost_gateways_applications_need_not_leave_their_groups() -> None:

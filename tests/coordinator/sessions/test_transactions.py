@@ -70,7 +70,7 @@ def commit(brokers, monkeypatch):
     )
     with (
         closing(new_consumer(kafka)) as group,
-        closing(Transactions(context, Mock(), Mock(), Mock(returns=lambda _, _later: []))) as work,
+        closing(Transactions(context, Mock(), Mock())) as work,
     ):
         batch = batch_on(fencing_producer(kafka, "id"), {0: owned}, kafka, group.consumer_group_metadata())
         yield lambda effects, age=0.0: work.commit(batch, [(owned, effects)], time.monotonic() - age)

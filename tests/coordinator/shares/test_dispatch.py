@@ -6,10 +6,8 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from contracts.persisted_record import Message
 from contracts.share_strategies import Strategies, StrategyName
 from contracts.shared_record import SOURCES, RecordHeaders
-from coordinator.shares import dispatch as dispatch_module
 from coordinator.shares.dispatch import (
     Deliver,
     Dispatch,
@@ -19,7 +17,6 @@ from coordinator.shares.dispatch import (
     Unpark,
     Write,
     is_abandoned,
-    portions_of,
     receiver,
 )
 from coordinator.subscriptions.groups import Member
@@ -184,7 +181,7 @@ def test_parked_messages_are_delivered() -> None:
     assert dispatch.parked == {G}
     dispatch.given()
     last = dispatch.give(G, parked[2:], back, is_last=True)
-    assert last[1:] == [Unpark(G, (12,)), Mark(G, False)]
+    assert last[1:] == [Unpark(G, (12,)), Unpark(G, None), Mark(G, False)]
     assert dispatch.parked == set()
     assert [write.sequence for write in (*first, *last) if isinstance(write, Deliver)] == [2, 3, 4]
 
@@ -213,27 +210,6 @@ def test_undo_restores_the_committed_state() -> None:
     assert chosen(planned(dispatch, member("b"))) == ["b", "b"]
     dispatch.undo()  # no effect after a commit
     assert dispatch.state.sequence == 2
-
-
-def test_parked_messages_are_split_into_bounded_batches(monkeypatch: pytest.MonkeyPatch) -> None:
-    parked = [
-        Message(number, G, 0, number, "a", G, b"", [("property", bytes(10_000))]) for number in range(7)
-    ]
-
-    def portions():
-        found = list(portions_of(parked))
-        assert [at for portion, _ in found for at, _ in portion] == list(range(7))
-        assert [is_last for _, is_last in found] == [False] * (len(found) - 1) + [True]
-        return [len(portion) for portion, _ in found]
-
-    assert portions() == [7]
-    assert list(portions_of([])) == [([], True)]
-    monkeypatch.setattr(dispatch_module, "PORTION", 3)
-    assert portions() == [3, 3, 1]
-    monkeypatch.setattr(dispatch_module, "PORTION_BYTES", 25_000)
-    assert portions() == [2, 2, 2, 1]
-    monkeypatch.setattr(dispatch_module, "PORTION_BYTES", 5)
-    assert portions() == [1] * 7
 
 
 @pytest.mark.parametrize(("remaining", "second"), [([], "a"), ([member("a")], "b")])

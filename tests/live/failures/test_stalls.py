@@ -129,3 +129,16 @@ async def test_a_flood_during_a_kafka_stall_uses_bounded_memory(
     while len(keen_numbers) < 500:
         keen_numbers += numbers(await subscriber.take(1, SECONDS_TO_COME_BACK), f"{topic}/keen")
     assert keen_numbers == list(range(500))
+
+
+async def test_a_router_that_is_behind_holds_back_the_heaviest_publisher_and_one_that_is_down_nobody(
+    stack, connect, gw1, topic
+):
+    heavy, light, payload = await connect(gw1), await connect(gw1), bytes(MEBIBYTE // 16)
+    stack.pause("router")
+    acknowledged = [heavy.client.publish(f"{topic}/heavy", payload, 1) for _ in range(1_000)]
+    for _ in range(20):
+        await within(light.publish(f"{topic}/light"), 0.5)
+        await asyncio.sleep(0.1)
+    assert 100 < sum(answer.done() for answer in acknowledged) < 500
+    await within(asyncio.gather(*acknowledged))

@@ -145,7 +145,9 @@ FAULTS = {
         description="A member's queue ends with its session, and its group gets nothing back.",
         edits=[
             Edit(
-                "coordinator.sessions.releases:returned_of", "if is_group(message.filter) and", "if False and"
+                "coordinator.sessions.returns.state:ShareReturns.ended",
+                "and self.may_have_messages(client_id)",
+                "and False",
             )
         ],
         violates={Guarantee.NO_LOSS},

@@ -242,11 +242,11 @@ class ApplicationFeed:
             return
         if self._requeuing is not None and self._can_requeue:
             self._requeuing.sweep(self._unsent)
-        while self._releases and self._sender.can_send(self._releases[0]):
+        while self._releases and self._sender.can_release(self._releases[0]):
             self._sender.release(self._releases.popleft())
         self._sender.release_written()
         queued = len(self._unsent)
-        while self._unsent and not self._releases and self._may_send(self._unsent[0].offset):
+        while self._unsent and not self._releases and self._may_send(self._unsent[0]):
             if not self._sender.can_write(claim_for(self._unsent[0])):
                 self._refund(self._unsent[0].offset)
                 break
@@ -277,12 +277,12 @@ class ApplicationFeed:
         self._reporting.gather(self)
         self.pump()
 
-    def _may_send(self, offset: int) -> bool:
-        if not self._sender.can_send(offset) or self._in_flight_bytes >= IN_FLIGHT_BYTES:
+    def _may_send(self, message: Message) -> bool:
+        if not self._sender.can_send(message.offset, message) or self._in_flight_bytes >= IN_FLIGHT_BYTES:
             return False
         if self.reading.is_keeping and not self._can_requeue:
             return False
-        if offset >= self._replay_end:
+        if message.offset >= self._replay_end:
             return True
         wait = self._pace.wait(self._loop.time())
         if wait and self._timer is None:

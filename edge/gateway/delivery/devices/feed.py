@@ -56,11 +56,11 @@ class Feed:
         if (requeuing := self._requeuing) is not None:
             requeuing.uncertain_end = min(requeuing.uncertain_end, backlog.end)
             requeuing.sweep(unsent)
-        while self._releases and sender.can_send(self._releases[0]):
+        while self._releases and sender.can_release(self._releases[0]):
             self._release(self._releases.popleft())
         sender.release_written()
         ahead, queued = self._buffer.ahead, len(unsent)
-        while unsent and not self._releases and sender.can_send(unsent[0].offset):
+        while unsent and not self._releases and sender.can_send(unsent[0].offset, unsent[0]):
             if not sender.can_write(claim_for(unsent[0])):
                 break
             message = unsent.popleft()

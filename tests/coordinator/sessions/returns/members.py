@@ -1,4 +1,4 @@
-"""A share group's persistent members, with real owners and dispatchers. A test makes each of them take its steps."""
+"""A share group's persistent members and a real owner, over lists instead of Kafka. A test decides who steps."""
 
 from collections import defaultdict, deque
 from concurrent.futures import Future
@@ -6,9 +6,11 @@ from itertools import count
 from types import SimpleNamespace
 
 import pytest
+from confluent_kafka import Message, TopicPartition
 
 from contracts import persisted_record, session_event
 from contracts.application_progress import Progress
+from contracts.kafka_topics import KafkaTopics
 from contracts.link.port import Result
 from contracts.persisted_log import PartitionFold
 from contracts.routed_record import decode_route
@@ -20,7 +22,6 @@ from contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
     Subscribed,
-    Subscription,
     Unsubscribed,
 )
 from contracts.session_subscriptions import record_of
@@ -29,18 +30,20 @@ from coordinator.forwarding.backlogs import Backlogs
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.sessions import owner, transactions
 from coordinator.sessions.effects import Subscribe, Unsubscribe
-from coordinator.sessions.releases import Releases
 from coordinator.sessions.returns.reader import QueueReader
 from coordinator.sessions.returns.scheduler import ReturnScheduler
+from coordinator.subscriptions.groups import ShareGroups
 from coordinator.subscriptions.tombstones import RecentTombstones
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing
 from kafkaio import KafkaException
+from kafkaio.groups.role import GroupBatch, Takeover
+from sluicemq.kafka.timeouts import RoundTrip
 from stores.errors import StoreUnavailableError
-from tests.coordinator.shares.simulation import TOPICS, Group, World
+from telemetry.counters import Counters
 
+TOPICS = KafkaTopics()
 GROUP = "$share/g/t"
-SHARE = Subscription(GROUP, 2)
 WINDOW = 2
 
 
@@ -78,7 +81,7 @@ class Connection:
     def toggle(self):
         self.is_member = not self.is_member
         if self.is_member:
-            self.send(self.client_id, Subscribed("n", self.id, (SHARE,)))
+            self.send(self.client_id, Subscribed("n", self.id, (self.world.share,)))
             self.flush()
             self._announce(online=True)
         else:
@@ -106,7 +109,10 @@ class Connection:
         log, key = self.world.log_of(self.client_id), self.client_id.encode()
         start, self.position = self.position, len(log)
         if self.reading is None:
-            return [one for one in self.world.queue(self.client_id) if one.offset >= start]
+            records = (
+                persisted_record.decode(r.offset(), r.key(), r.value(), r.headers()) for r in log[start:]
+            )
+            return [record for record in records if isinstance(record, persisted_record.Message)]
         return [
             persisted_record.decode(one.offset(), key, one.value(), one.headers())
             for one in log[start:]
@@ -127,31 +133,80 @@ class Connection:
         self.send(self.client_id, ApplicationProgress(self.id, self.reading.progress()))
 
 
-class Members(World):
-    """It begins with one connected member, `stays`."""
+class Writes(list):
+    """The records of a transaction."""
 
-    def __init__(self, kind, store=None):
-        """With a store, the owners read the queues from that and the log."""
-        super().__init__(seed=0, has_faults=False)
-        self.store = store
-        self.kind, self.numbers, self.connections = kind, count(), {}
-        self.reads = deque()
-        self.context.partitions, self.context.topic_cache = (
-            defaultdict(lambda: 1),
-            SimpleNamespace(problem=lambda _: None),
-        )
-        vars(self.context.config).update(
-            app_removal_delay=3_600,
-            sessions_limit=0,
-            applications_limit=0,
-            wills_max_bytes=0,
-            presence=False,
-            batch_delay=0,
-        )
-        self.owners = Group(self, TOPICS.session_requests, self._new_owner)
+    def produce(self, topic, value, key, headers=(), partition=-1, on_delivery=None):
+        assert partition <= 0
+        self.append((topic, value, key, headers, on_delivery))
+
+    def watch(self, _destinations, _topics):
+        pass
+
+
+class Members:
+    """It begins with one connected member, `stays`. It also stands in for `RangeReader`, `Offsets` and the threads."""
+
+    def __init__(self, kind, store, share):
+        self.kind, self.store, self.share = kind, store, share
+        self.numbers, self.connections = count(), {}
+        self.logs, self.reads, self.groups, self.now = defaultdict(list), deque(), ShareGroups(), 0.0
         self.topic = TOPICS.shares if kind == DEVICE else TOPICS.application_share("t")
-        self.steps = {}
+        self.context = SimpleNamespace(
+            kafka="127.0.0.1:0",
+            node="n",
+            topics=TOPICS,
+            member="n:boot",
+            session_timeout_ms=6_000,
+            is_cut_off=lambda: False,
+            destinations=SimpleNamespace(unavailable=lambda _: set()),
+            round_trip=RoundTrip(10),
+            counters=Counters(),
+            partitions=defaultdict(lambda: 1),
+            topic_cache=SimpleNamespace(problem=lambda _: None),
+            config=SimpleNamespace(
+                session_timeout=6.0,
+                app_removal_delay=3_600,
+                sessions_limit=0,
+                applications_limit=0,
+                wills_max_bytes=0,
+                presence=False,
+                batch_delay=0,
+            ),
+        )
+        self._owner = self._new_owner()
+        start = TopicPartition(TOPICS.session_requests, 0, 0)
+        self.partition = self._owner.load(Takeover(0, start, defaultdict(int), self, self))
         self._join("stays")
+
+    def step_owner(self):
+        self.now += 0.5
+        records = self.logs[TOPICS.session_requests][self.partition.next_offset :]
+        self._owner.process(GroupBatch({0: self.partition}, {0: records} if records else {}, self._commit))
+
+    def _commit(self, _offsets, write, _changed):
+        write(records := Writes())
+        self.write(records)
+
+    def write(self, records):
+        for topic, value, key, headers, on_delivery in records:
+            log = self.logs[topic]
+            log.append(Message(partition=0, offset=len(log), key=key, value=value, headers=list(headers)))
+            if on_delivery is not None:
+                on_delivery(None, log[-1])
+
+    def set_member(self, client_id, group, record):
+        """Write a subscription's record, or None for its tombstone."""
+        self.groups.put(record) if record else self.groups.remove(client_id, group)
+
+    def latest(self, topic, _partition, start, end):
+        return list({record.key(): record for record in self.logs[topic][start:end]}.values())
+
+    def records(self, topic, _partition, start, end):
+        yield from self.logs[topic][start:end]
+
+    def end(self, topic, _partition):
+        return len(self.logs[topic])
 
     def sink(self):
         fold = PartitionFold(self.store.partition_position(0))
@@ -168,16 +223,16 @@ class Members(World):
 
     def announce(self, client_id, online):
         kind = DEVICE_KIND if self.kind == DEVICE else APPLICATION_KIND
-        self.set_member(client_id, GROUP, record_of(client_id, "n", SHARE, kind, online=online))
+        self.set_member(client_id, GROUP, record_of(client_id, "n", self.share, kind, online=online))
 
     def partition_count(self, _topic):
         return 1
 
-    def submit(self, read, wanted):
+    def submit(self, read, *arguments):
         """As an owner's threads: the result of a read takes some steps."""
         outcome = Future()
         try:
-            self.reads.append((outcome, read(wanted)))
+            self.reads.append((outcome, read(*arguments)))
         except (KafkaException, StoreUnavailableError) as error:
             outcome.set_exception(error)
         return outcome
@@ -196,8 +251,7 @@ class Members(World):
 
     def _run_owner(self):
         for _ in range(20):
-            self.now += 0.5
-            self.owners.assigned.step()
+            self.step_owner()
 
     def _write_subscriptions(self, effects):
         for effect in effects:
@@ -213,13 +267,11 @@ class Members(World):
     def _new_owner(self):
         ranges = OffsetRangeReader(self.context.kafka, TOPICS.persisted)
         backlogs = Backlogs(self.store, ranges, 1)
-        if self.store is None:
-            backlogs.read_all = lambda keys: ((key, self.read(key)) for key in keys)
         reader = QueueReader(self.context, backlogs, bool)
         ranges._offsets = ranges._ranges = reader._offsets = reader._ranges = self
-        returns = ReturnScheduler(reader, self.view().groups, lambda: self.now)
-        returns._threads = self
-        writer = transactions.Transactions(self.context, None, None, Releases(backlogs))
+        returns = ReturnScheduler(reader, self.groups, lambda: self.now)
+        returns._reads._threads = self
+        writer = transactions.Transactions(self.context, None, None)
         writer._plain = SimpleNamespace(write=self._write_subscriptions)
         liveness = SimpleNamespace(take_lost=list, absent=(), watch=len, look_soon=list)
         fences = SimpleNamespace(update=lambda *_: None)
@@ -233,4 +285,4 @@ class Members(World):
 @pytest.fixture(autouse=True)
 def without_kafka(monkeypatch):
     monkeypatch.setattr(transactions, "PlainEffects", lambda *_: None)
-    monkeypatch.setattr(owner, "UNHURRIED", 3_600)  # no timer, so that a seed decides alone
+    monkeypatch.setattr(owner, "UNHURRIED", 3_600)  # no timer, so that the test decides alone

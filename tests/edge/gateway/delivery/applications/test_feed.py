@@ -299,14 +299,12 @@ async def test_large_messages_pause_reading() -> None:
     assert here.held == [True]
 
 
-async def test_a_packet_id_in_use_blocks_later_messages() -> None:
+async def test_a_forgotten_puback_holds_up_no_later_message() -> None:
     here = Setting(Progress(3))
     here.take(3, 4, 65_538, 65_540)
     assert here.sent() == [(3, False), (4, False)]
     here.answer(PubAck(packet_id(4)))
-    assert here.sent() == []
-    here.answer(PubAck(packet_id(3)))
-    assert here.sent() == [(65_538, False), (65_540, False)]
+    assert [packet.payload for packet in here.client.packets()] == [b"65538", b"65540"]
 
 
 async def test_expired_messages_do_not_use_up_the_rate_of_the_backlog():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable
 
@@ -108,14 +109,38 @@ async def test_messages_beyond_the_window_wait_for_acknowledgements() -> None:
     assert [payload for _, payload, _ in here.publishes()] == [b"2"]
 
 
-async def test_a_packet_id_in_use_blocks_later_messages() -> None:
+async def test_a_message_waits_for_its_packet_id_while_that_is_about_to_be_acknowledged() -> None:
     here = Setting()
     here.load([message(3), message(4), message(65_538), message(65_540)])
     assert [payload for _, payload, _ in here.publishes()] == [b"3", b"4"]
-    here.answer(PubAck(packet_id(4)))
-    assert here.publishes() == []
     here.answer(PubAck(packet_id(3)))
-    assert [payload for _, payload, _ in here.publishes()] == [b"65538", b"65540"]
+    assert here.publishes() == [(packet_id(offset), b"%d" % offset, False) for offset in (65_538, 65_540)]
+
+
+async def test_a_forgotten_puback_holds_up_no_later_message() -> None:
+    here = Setting()
+    here.load([message(3), message(4), message(65_538), message(65_540)])
+    here.publishes()
+    here.answer(PubAck(packet_id(4)))
+    (other_id, first, _), (own_id, second, _) = here.publishes()
+    assert (first, second, own_id) == (b"65538", b"65540", packet_id(65_540))
+    here.answer(PubAck(other_id), PubAck(own_id))
+    assert here.log.done == [4, 65_538, 65_540]
+
+
+@pytest.mark.parametrize(("forgotten_qos", "next_qos"), [(1, 2), (2, 1), (2, 2)])
+async def test_a_forgotten_acknowledgement_that_holds_up_qos_2_ends_the_connection(
+    forgotten_qos, next_qos, monkeypatch, caplog
+):
+    monkeypatch.setattr("edge.gateway.delivery.taken_ids._OVERTAKEN_PATIENCE", 0)
+    here, ended = Setting(), asyncio.get_running_loop().create_future()
+    here.load([message(3, qos=forgotten_qos), message(4), message(65_538, qos=next_qos)])
+    here.client.feed, here.client.disconnect_soon = here.feed, ended.set_result
+    here.publishes()
+    here.answer(PubAck(packet_id(4)))
+    assert await ended == ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR
+    assert (here.publishes(), here.counters.deliveries_stalled) == ([], 1)
+    assert "has not acknowledged packet id 4" in caplog.text
 
 
 async def test_a_long_log_keeps_its_order_when_packet_ids_wrap() -> None:
