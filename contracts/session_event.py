@@ -326,6 +326,8 @@ class Granted:
     may_decline: bool = False
     """Whether the owner knows `SharesDeclined`, which those up to release 0.2.0 skip."""
     history: StoredHistory | None = None
+    left_groups_below_qos_2: bool = False
+    """Whether it is or was a member of share groups, and has never left one at QoS 2 or lowered that."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,6 +35,7 @@ class Backlog:
 
     def __init__(self, key: str, stored: ClientBacklog, room: Room) -> None:
         self.position = stored.position
+        self.begin = stored.position.next_offset if stored.position else 0
         """Where the log continues the store's part."""
         self._messages = {one.offset: one for one in decode_stored(key, stored.messages)}
         self._room = room

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import groupby
 from typing import NamedTuple
@@ -16,6 +16,7 @@ from contracts.persisted_record import Message, encode_key
 from coordinator.forwarding import searches
 from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
+from kafkaio import KafkaError, KafkaException
 from stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _OFFSET_BYTES = 24  # in the three lists of a queue
@@ -63,7 +64,7 @@ class Backlogs:
             size += sum(map(_size_of, found.values()))
         room = Room(PAGE_BYTES)
         backlogs = {key: Backlog(key, backlog, room) for key, backlog in stored.items()}
-        self._ranges.complete(partition, backlogs, end)
+        complete_from_log(self._store, self._ranges, partition, backlogs, end)
         return {key: _queue(backlog, stored[key].overflow) for key, backlog in backlogs.items()}
 
     def messages(self, key: str, offsets: Sequence[int]) -> Iterator[Message]:
@@ -104,6 +105,24 @@ class Backlogs:
 
     def _partition(self, key: str) -> int:
         return partition_of(encode_key(key), self._partitions)
+
+
+def complete_from_log(
+    store: Store, ranges: OffsetRangeReader, partition: int, backlogs: Mapping[str, Backlog], end: int
+) -> None:
+    """Add the log's records up to `end` to what was read from the store.
+
+    A sink that is far behind can catch up meanwhile, and retention then deletes records that have not been read yet.
+    The result would lack messages or their acknowledgements, so this raises `KafkaException` for a new attempt.
+    """
+    ranges.complete(partition, backlogs, end)
+    begin = min((backlog.begin for backlog in backlogs.values()), default=end)
+    if begin >= end or ranges.start(partition) <= begin:
+        return
+    stored = store.partition_position(partition)
+    if stored is not None and stored.next_offset > begin:
+        text = f"Retention has deleted records of partition {partition} while they were being read"
+        raise KafkaException(KafkaError(KafkaError.OFFSET_OUT_OF_RANGE, text))
 
 
 def _size_of(backlog: ClientBacklog) -> int:

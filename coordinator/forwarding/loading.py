@@ -14,6 +14,7 @@ from contracts.persisted_record import Message
 from coordinator.forwarding import searches
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlog import Backlog, Room
+from coordinator.forwarding.backlogs import complete_from_log
 from coordinator.forwarding.cursor import PersistedLogCursor, Tail
 from coordinator.forwarding.overflows import Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
@@ -145,7 +146,7 @@ class BacklogLoader:
         room, unknown = Room(PAGE_BYTES), {}
         backlogs = {client_id: Backlog(client_id, own, room) for client_id, own in stored.items()}
         for client_id, backlog in backlogs.items():
-            begin = backlog.position.next_offset if backlog.position else 0
+            begin = backlog.begin
             if (known := recent[client_id]) is not None and known[0] <= begin <= end:
                 records, backlog.deduplication = known[1]
                 for record in records:
@@ -153,7 +154,7 @@ class BacklogLoader:
                         backlog.take(record)
             else:
                 unknown[client_id] = backlog
-        self._ranges.complete(self._cursor.partition, unknown, end)
+        complete_from_log(self._store, self._ranges, self._cursor.partition, unknown, end)
         return backlogs
 
 

@@ -41,21 +41,25 @@ class OffsetRangeReader:
         """A partition's high watermark; raises `KafkaException`."""
         return self._offsets.end(self._topic, partition)
 
+    def start(self, partition: int) -> int:
+        """The first offset that retention has left; raises `KafkaException`."""
+        return self._offsets.starts(self._topic, [partition])[partition]
+
     def complete(self, partition: int, backlogs: Mapping[str, Backlog], end: int) -> None:
         """Apply each client's records from its stored position up to `end`, deduplicated; raises `KafkaException`."""
         views: dict[int, Repeats] = {}
         for backlog in backlogs.values():
             # A stored position has only its own client's deduplication state, so merge those at the same offset.
-            views.setdefault(_begin(backlog.position), Repeats()).include(_repeats(backlog.position))
+            views.setdefault(backlog.begin, Repeats()).include(_repeats(backlog.position))
         logged = self._ranges.records(self._topic, partition, min(views, default=end), end)
         for record in (one for message in logged for one in _decode(message, backlogs)):
             for begin, repeats in views.items():
                 if record.offset < begin or (isinstance(record, Message) and _is_repeat(repeats, record)):
                     continue
-                if (own := backlogs.get(record.client_id)) is not None and _begin(own.position) == begin:
+                if (own := backlogs.get(record.client_id)) is not None and own.begin == begin:
                     own.take(record)
         for client_id, backlog in backlogs.items():
-            backlog.deduplication = client_offsets(views[_begin(backlog.position)], client_id)
+            backlog.deduplication = client_offsets(views[backlog.begin], client_id)
 
     def scan(
         self, partition: int, clients: Iterable[str], offsets: range, limit: int
@@ -122,10 +126,6 @@ class OffsetRangeReader:
 
 def _is_satisfied(scan: Scan, records: Iterable[Message | Event]) -> bool:
     return any(scan.take(record) for record in records if record.offset in scan.offsets)
-
-
-def _begin(start: Position | None) -> int:
-    return start.next_offset if start else 0
 
 
 def _repeats(start: Position | None) -> Repeats:

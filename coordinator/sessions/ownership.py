@@ -608,6 +608,7 @@ class Ownership:
             packet_ids=session.packet_ids,
             may_decline=session.is_persistent,
             history=session.history,
+            left_groups_below_qos_2=self.returns.may_have_messages(client_id) and not session.has_lowered_qos,
         )
         return Answer(session.node, client_id, answer)
 

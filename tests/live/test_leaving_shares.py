@@ -125,3 +125,18 @@ async def test_unsent_qos_2_goes_to_another_member(gw1, gw2, topic, unique, kind
         if how != "clean start":
             assert await leaver.next() == Publish(topic, b"0", 2, dup=True, packet_id=begun.packet_id)
         assert await leaver.raw.until_pong() == b""
+
+
+@pytest.mark.parametrize("qos", [1, 2])
+async def test_a_former_member_gets_an_open_delivery_again_at_its_qos(
+    connect, gw1, gw2, topic, unique, kind, qos
+):
+    group, name = f"$share/workers/{topic}", unique(kind)
+    async with device(gw1, name, V5) as leaver:
+        await leaver.subscribe(group, qos)
+        await (await connect(gw2)).publish(topic, "job", 2)
+        begun = await leaver.next()
+        await leaver.unsubscribe(group)
+        await leaver.leave()
+    async with device(gw2, name, V5) as leaver:
+        assert await leaver.next() == Publish(topic, b"job", qos, dup=True, packet_id=begun.packet_id)

@@ -9,12 +9,8 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bench.chaos.history import EDGE, GATEWAY
 from bench.chaos.verdict import Guarantee
-from contracts.kafka_topics import KafkaTopics
-from sluicemq.formats.topics import SHARE_PREFIX
-from tests.simulation.kafka.broker import broker
-from tests.simulation.report import has_message, message_in
+from tests.simulation.report import message_in
 
 
 @dataclass(frozen=True)
@@ -24,42 +20,6 @@ class KnownFault:
     """Some that find it. Any change to the product can change their histories, so several are better."""
     explains: Callable
     """Takes the scenario, the run and a violation."""
-
-
-def _has_a_raised_qos(_scenario, run, violation):
-    def has_left(session):
-        return any(
-            change.qos is None and change.filter.startswith(SHARE_PREFIX) for change in session.changes
-        )
-
-    members = (
-        session.client for session in run.history.sessions if session.is_persistent and has_left(session)
-    )
-    is_too_high = violation.text.endswith("without a subscription for QoS 2")
-    return is_too_high and any(f" reached {member}@" in violation.text for member in members)
-
-
-def _is_resent_although_expired(_scenario, run, violation):
-    is_misplaced = violation.guarantee == Guarantee.ORDER or violation.text.endswith("out of order")
-    if not is_misplaced or (name := message_in(violation.text)) is None:
-        return False
-    has_lost_a_node = any(failure.role in (EDGE, GATEWAY) for failure in run.history.failures)
-    return has_lost_a_node and run.history.published[name.partition("#")[0]][0].expiry > 0
-
-
-def _is_returned_although_acknowledged(_scenario, _run, violation):
-    """The log then has the member's acknowledgement, and later that of the return."""
-    if "is repeated in its group" not in violation.text:
-        return False
-    name = message_in(violation.text)
-    for committed in _persisted_log():
-        entries = [entry for entry in committed if entry.key]
-        for copy in (entry for entry in entries if has_message(entry, name)):
-            offset = re.compile(rb"[\[,]%d[\],]" % copy.offset)
-            own = (entry for entry in entries if copy.key in entry.key.split(b"\0"))
-            if sum(bool(offset.search(entry.value or b"")) for entry in own) > 1:
-                return True
-    return False
 
 
 def _follows_a_value_that_was_only_routed(_scenario, run, violation):
@@ -98,33 +58,12 @@ def _follows_a_late_clean_start(_scenario, run, violation):
     return False
 
 
-def _persisted_log():
-    """The committed entries of each partition."""
-    for partition in broker.topics[KafkaTopics().persisted].partitions:
-        yield [entry for entry in partition.journal if entry.is_committed]
-
-
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
 
 
 KNOWN_FAULTS = {
-    "raised-qos": KnownFault(
-        "A member that has left its share group gets a remaining message at QoS 2, although it had asked for QoS 1.",
-        (),  # It is rare. Seed 91 shows it at commit ec9ac10a.
-        _has_a_raised_qos,
-    ),
-    "expired-resent": KnownFault(
-        "After a node's loss, messages that it had dropped as expired are sent with DUP, behind newer ones.",
-        (157,),
-        _is_resent_although_expired,
-    ),
-    "returned-acknowledged": KnownFault(
-        "An offline member's messages return to its share group although the log has their acknowledgements.",
-        (3622,),
-        _is_returned_although_acknowledged,
-    ),
     "routed-not-retained": KnownFault(
         "A gateway dies between routing a value and retaining it, so its receivers get the older one on subscribing.",
         (10173,),

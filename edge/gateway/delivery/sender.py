@@ -38,6 +38,7 @@ log = logging.getLogger(__name__)
 
 _UNSUBSCRIBED = Subscription(2)
 """For a filter that the client has unsubscribed from since."""
+_LEFT_AT_QOS_1 = Subscription(1)
 _UNKNOWN = "-"  # placeholder topic when only PUBREL remains to be sent
 
 
@@ -94,6 +95,12 @@ class Sender:
     def window(self) -> int:
         """The most messages in flight."""
         return self.connection.core.limits.maximum_in_flight
+
+    @property
+    def _left_group(self) -> Subscription:
+        """Stands for the subscription to a share group that the client has left."""
+        handle = self.connection.handle
+        return _LEFT_AT_QOS_1 if handle is not None and handle.left_groups_below_qos_2 else _UNSUBSCRIBED
 
     @property
     def has_room(self) -> bool:
@@ -243,7 +250,7 @@ class Sender:
         matching = self._find(topic, message.filter)
         if not matching and is_group(message.filter):
             # No other member of the group will get it.
-            matching = {message.filter: _UNSUBSCRIBED}
+            matching = {message.filter: self._left_group}
         if not matching and not was_sent:
             self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
@@ -278,6 +285,8 @@ class Sender:
             return None
         if self.sends_positions:
             _add_position(outgoing, message)
+        # Only a certain resend outlives its expiry. A lost node may have dropped this one, and sent newer ones since.
+        is_expired_guess = not was_sent and outgoing.remaining(now) == 0
         number = self.id_of(message.offset) if self._taken_ids is None else self._free_id(message.offset)
         outcome = self.connection.core.deliver_as(
             number,
@@ -286,7 +295,7 @@ class Sender:
             # [MQTT-3.3.1-12], [MQTT-3.3.1-13]; a copy of a retained message has it always, [MQTT-3.3.1-8] of 3.1.1
             is_copy(message.source_partition) or (record.retain and subscription.retain_as_published),
             identifiers,
-            dup=dup,
+            dup=dup and not is_expired_guess,
             now=now,
         )
         if outcome is DeliveryOutcome.SENT:

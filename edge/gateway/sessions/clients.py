@@ -177,6 +177,7 @@ class Clients:
         handle.enter(Phase.CONNECTED)
         handle.session_present, handle.packet_ids = answer.session_present, answer.packet_ids
         handle.may_decline = answer.may_decline
+        handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
         if answer.history is not None and answer.history.changes:

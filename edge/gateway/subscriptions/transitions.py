@@ -42,6 +42,8 @@ class Transitions:
         """
         if not connection.is_persistent:
             return _at_once
+        if connection.handle is not None and _has_group_at_qos_2(before):
+            connection.handle.left_groups_below_qos_2 = False
         current = partial(self._registry.get, connection)
         before = {name: one for name, one in before.items() if _is_change(name, one, current(name))}
         connection.forget_old_history()
@@ -117,6 +119,10 @@ class Transitions:
             if filter not in changed:
                 filters[self._local.holders(filter)[connection].qos].append(filter)
         return filters
+
+
+def _has_group_at_qos_2(versions: Versions) -> bool:
+    return any(old is not None and old.qos == 2 and is_group(filter) for filter, old in versions.items())
 
 
 def _is_change(filter: str, old: Subscription | None, new: Subscription | None) -> bool:

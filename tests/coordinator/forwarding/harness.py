@@ -59,7 +59,7 @@ class World:
         self.services, self.forwarders = Services(), []
         self._sources = 0
         self._ranges = OffsetRangeReader("unused", TOPICS.persisted)
-        self._ranges._offsets = SimpleNamespace(end=lambda *_: len(self.log))
+        self._ranges._offsets = SimpleNamespace(end=lambda *_: len(self.log), starts=lambda *_: {0: 0})
         self._ranges._ranges = SimpleNamespace(records=self._records)
         self.reread = 0
         self.budget = QueueBudget(32 << 20)

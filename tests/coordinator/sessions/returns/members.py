@@ -149,7 +149,7 @@ class Members:
 
     def __init__(self, kind, store, share):
         self.kind, self.store, self.share = kind, store, share
-        self.numbers, self.connections = count(), {}
+        self.numbers, self.connections, self.log_starts = count(), {}, defaultdict(int)
         self.logs, self.reads, self.groups, self.now = defaultdict(list), deque(), ShareGroups(), 0.0
         self.topic = TOPICS.shares if kind == DEVICE else TOPICS.application_share("t")
         self.context = SimpleNamespace(
@@ -203,7 +203,12 @@ class Members:
         return list({record.key(): record for record in self.logs[topic][start:end]}.values())
 
     def records(self, topic, _partition, start, end):
-        yield from self.logs[topic][start:end]
+        for record in self.logs[topic][start:end]:
+            if record.offset() >= self.log_starts[topic]:
+                yield record
+
+    def starts(self, topic, _partitions):
+        return {0: self.log_starts[topic]}
 
     def end(self, topic, _partition):
         return len(self.logs[topic])

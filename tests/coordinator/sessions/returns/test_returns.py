@@ -115,10 +115,26 @@ def test_an_ended_members_jobs_come_from_the_store_once_the_log_has_lost_them(tm
     with closing(open_store(f"sqlite:///{tmp_path}/store.db")) as store:
         world, member = busy_member(store, DEVICE, 5_000)
         world.sink()
-        retained_from = world.end(TOPICS.persisted, 0)
-        world.records = lambda topic, _, start, end: iter(world.logs[topic][max(start, retained_from) : end])
+        world.log_starts[TOPICS.persisted] = 5_000
         member.close(0)
         assert returned(world) == list(range(2, 5_000))
+
+
+def test_a_read_begins_again_if_the_sink_and_the_retention_overtake_it(store):
+    world, member = busy_member(store, DEVICE)
+    value, headers = encode_event(EventKind.ACKED, [2, 3])
+    world.write([(TOPICS.persisted, value, b"stays", headers, None)])
+
+    def overtaken(topic, *place):
+        for record in Members.records(world, topic, *place):
+            yield record
+            if record.offset() == 5:
+                world.sink()
+                world.log_starts[topic] = 11
+
+    world.records = overtaken
+    member.close(0)
+    assert returned(world) == list(range(4, 10))
 
 
 @pytest.mark.mqtt(v5="4.8.2-5")

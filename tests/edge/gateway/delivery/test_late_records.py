@@ -63,7 +63,10 @@ async def test_a_device_completes_an_expired_exchange_behind_lost_acknowledgemen
     here.load([*map(message, range(20)), message(20, qos=2, properties=EXPIRED)], sent=None)
     for offset in range(20):
         here.answer(PubAck(packet_id(offset)))
-    assert here.publishes()[-1] == (packet_id(20), b"20", True)
+    assert here.publishes()[-1] == (packet_id(19), b"19", False)
+    [(offset, durable)] = here.log.noted
+    durable()
+    assert (offset, here.client.packets()) == (20, [PubRel(packet_id(20))])
 
 
 async def test_an_application_completes_an_expired_exchange_behind_lost_acknowledgements():
@@ -72,4 +75,7 @@ async def test_an_application_completes_an_expired_exchange_behind_lost_acknowle
     here.take(20, 21, qos=2, properties=EXPIRED)
     for offset in range(20):
         here.answer(PubAck(packet_id(offset)))
-    assert here.sent()[-1] == (20, True)
+    assert here.sent()[-1] == (19, False)
+    here.progress_reporter.settle(here.feed)
+    here.told.pop()[1](Result())
+    assert here.client.packets() == [PubRel(packet_id(20))]

@@ -186,6 +186,16 @@ async def test_resent_messages_have_dup_set_and_do_not_expire() -> None:
     assert here.counters.dropped_expired == 1
 
 
+async def test_an_expired_message_is_not_resent_on_a_guess() -> None:
+    """The lost node may have dropped it, and sent newer ones since."""
+    here = Setting()
+    here.load(
+        [message(1, properties=MessageProperties(message_expiry=1, published_at_ms=1)), message(2)], sent=None
+    )
+    assert here.publishes() == [(packet_id(2), b"2", True)]
+    assert (here.log.done, here.counters.dropped_expired) == ([1], 1)
+
+
 async def test_the_first_window_has_dup_set_if_sent_offsets_are_unknown() -> None:
     here = Setting()
     here.load([message(n) for n in range(12)], sent=None)
