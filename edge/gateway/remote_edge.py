@@ -46,7 +46,7 @@ class RemoteEdge:
         skip_to_ends(kafka, self._messages, self._control)
         self._clock = ClusterClock(round_trip(kafka))
         self._appender = uplink_appender(kafka, on_fatal, self._clock)
-        self._link = RemoteLink(topics, node, self._incarnation, self._appender, self._control)
+        self._link = RemoteLink(topics, node, self._incarnation, self._appender, self._control, config.lease)
         self._shutdown = AsyncExitStack()
         if on_fatal is not None:
             self._link.listen(Superseded, lambda _: on_fatal(duplicate_node(config, "another edge")))

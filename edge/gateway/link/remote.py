@@ -17,6 +17,7 @@ from contracts.link.leases import Committed, LeaseExpired, Serving
 from contracts.link.messages import AnswerT, CoordinatorChanged, Event, EventT, Query, Request
 from contracts.link.port import Done, InboundMessage, Link, Log
 from edge.gateway.link.downlinks import Downlinks
+from edge.gateway.link.lease_doubt import LeaseDoubt
 from edge.gateway.link.uplink import UplinkWriter
 from kafkaio import Message
 from kafkaio.appender import Appender
@@ -36,16 +37,24 @@ class RemoteLink(Link):
     allows_format_2 = False
 
     def __init__(
-        self, topics: KafkaTopics, node: str, incarnation: str, appender: Appender, control: Downlinks
+        self,
+        topics: KafkaTopics,
+        node: str,
+        incarnation: str,
+        appender: Appender,
+        control: Downlinks,
+        lease_seconds: float | None = None,
     ) -> None:
+        """`lease_seconds` is None if a spool acknowledges the publishes."""
         self.served = asyncio.Event()
         """Set once a coordinator has answered `Join`."""
         self._incarnation, self._appender = incarnation, appender
-        self._uplink = UplinkWriter(topics.uplink(node), incarnation, appender)
         self._epoch = 0
         self._queries: dict[int, tuple[Query[Any], Callable[[Any], None]]] = {}
         self._kinds: dict[str, type[Event]] = {}
         self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
+        doubt = None if lease_seconds is None else LeaseDoubt(self, lease_seconds)
+        self._uplink = UplinkWriter(topics.uplink(node), incarnation, appender, doubt)
         self.listen(Committed, self._committed)
         control.follow(topics.events(node), self._take)
 

@@ -13,6 +13,7 @@ from contracts.link.envelope import PUBLISH, Envelope
 from contracts.link.leases import Committed
 from contracts.link.messages import Request
 from contracts.link.port import BEST_EFFORT, Done, InboundMessage, Log, Result
+from edge.gateway.link.lease_doubt import LeaseDoubt
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
 from sluicemq.formats.topics import DELAYED_PREFIX
@@ -37,7 +38,10 @@ class UplinkRecord(NamedTuple):
 class UplinkWriter:
     """Reports each record's result: from Kafka's acknowledgement, or from the coordinator's commit."""
 
-    def __init__(self, topic: str, incarnation: str, appender: Appender) -> None:
+    def __init__(
+        self, topic: str, incarnation: str, appender: Appender, doubt: LeaseDoubt | None = None
+    ) -> None:
+        self._doubt = doubt
         self._topic, self._incarnation, self._appender = topic, incarnation, appender
         self._sequence = count(1)
         self._uncommitted: dict[int, Done] = {}
@@ -117,5 +121,13 @@ class UplinkWriter:
         if error is not None:
             logger.warning("A record is too large for %s", self._topic)
             done = self._uncommitted.pop(sequence, done)
-        if done is not None:
-            done(_DURABLE if error is None else Result(error.str()))
+        doubt = self._doubt
+        is_in_doubt = doubt is not None and doubt.note_write()
+        if done is None:
+            return
+        if error is not None:
+            done(Result(error.str()))
+        elif doubt is not None and is_in_doubt:
+            doubt.hold(done)
+        else:
+            done(_DURABLE)

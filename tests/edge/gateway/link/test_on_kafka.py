@@ -6,6 +6,7 @@ import pytest
 
 from bench.relay import KafkaRelay
 from coordinator.intake.commits import Commits
+from edge.client import ConnectionLostError
 from edge.gateway.errors import DuplicateNodeError, LeaseExpiredError
 from edge.mqtt.packets import Will
 from kafkaio.offsets import Offsets
@@ -90,9 +91,11 @@ async def test_an_expired_lease_publishes_wills_and_keeps_late_publishes(cluster
     _, far = await start("edge", role="edge", kafka=relay.bootstrap, lease=4, on_fatal=fatal.append)
     peer = await Peer.connect(far, will=Will("t", b"will", retain=True))
     with relay.stalled():
-        await peer.publish("t", "late", qos=0)
+        acknowledgement = peer.client.publish("t", b"late", 1)
         await eventually(lambda: gateway.coordinator.retained.view.get("t"), "the will")
     await within(peer.client.ended)
+    with pytest.raises(ConnectionLostError):  # After a PUBACK, its next message could overtake this one.
+        await acknowledgement
     assert [type(error) for error in fatal] == [LeaseExpiredError]
     async with asyncio.timeout(60):
         while len(found := await published(cluster, "t")) < 2:
