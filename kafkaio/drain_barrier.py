@@ -39,6 +39,7 @@ from kafkaio.batches import poll_batch
 from kafkaio.clients import new_consumer
 from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.ended_applications import EndedApplications
+from kafkaio.metadata_requests import request_leaders
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
@@ -58,7 +59,7 @@ _CONSUMER = {
 }
 _APPLICATIONS_PER_MARKER = 1_000
 """Keeps a marker's in-band routes at about 60 KiB, far below the record limit of `tbmq.msg.all`."""
-_UNKNOWN_PER_MARKER = 10
+UNKNOWN_PER_MARKER = 10
 """Topics without cached metadata. Each costs 3 to 10 ms, growing with the number already cached."""
 _PERHAPS_UNKNOWN_PER_MARKER = 50
 """Topics cached by one task's producer, and therefore by all tasks in its process."""
@@ -176,6 +177,11 @@ class DrainBarrier:
             self.close()
         return offsets
 
+    def introduce(self, applications: set[str], seconds: float) -> None:
+        """Have the router's producers load these topics' metadata. It gives up on a timeout or a Kafka error."""
+        with suppress(KafkaException, _MarkerTimeoutError):
+            self._introduce(applications & self._targets_in_use(), None, seconds)
+
     def is_live(self, generation: int, seconds: float) -> bool:
         """Whether a generation has caught up: as `probe`, but False if Kafka is unavailable."""
         try:
@@ -233,7 +239,7 @@ class DrainBarrier:
     def _is_shared(self, name: str) -> bool:
         return name.startswith(self.topics.application_share_prefix)
 
-    def _introduce(self, targets: set[str], generation: int, seconds: float) -> None:
+    def _introduce(self, targets: set[str], generation: int | None, seconds: float) -> None:
         """Load the application topics' metadata into every task's producer."""
         now = time.monotonic()
         unknown = {
@@ -242,7 +248,7 @@ class DrainBarrier:
         if not unknown:
             return
         first, *others = self._sources()
-        rounds = [([some], [first]) for some in _chunks(unknown, _UNKNOWN_PER_MARKER)]
+        rounds = [([some], [first]) for some in _chunks(unknown, UNKNOWN_PER_MARKER)]
         # Tasks in one process share a producer, which has the metadata by now.
         rounds += [([some], others) for some in _chunks(unknown, _PERHAPS_UNKNOWN_PER_MARKER) if others]
         self._answered(unknown, generation, seconds, rounds)
@@ -284,6 +290,11 @@ class DrainBarrier:
                 # Assign only this round's topics, because each fetch lists every assigned partition.
                 asked = set(itertools.chain.from_iterable(audiences))
                 consumer.assign([end for end in ends if end.topic in asked])
+                if (
+                    len(asked) <= UNKNOWN_PER_MARKER
+                ):  # Otherwise each of many such rounds would take a second.
+                    for topic in filter(self._is_application, asked):
+                        request_leaders(consumer, topic)
                 markers = self._send(audiences, sources, partitions, is_over)
                 self._await_answers(consumer, self._expected(markers, partitions), generation, is_over)
                 for (audience, source), offset in markers.items():

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
+from coordinator.forwarding.introductions import Introductions
 from coordinator.services import Answer, Peer, Services
 from kafkaio import Kafka, KafkaException
 from kafkaio.gaps import report_gap
@@ -33,13 +34,14 @@ class ApplicationTopics:
         counters: Counters,
     ) -> None:
         self._kafka, self._topics, self._properties = kafka, topics, properties
-        self._counters = counters
+        self._counters, self._introductions = counters, Introductions(kafka, topics)
         self._waiting: list[tuple[OpenApplicationTopic, Answer]] = []
         self._task: asyncio.Task[None] | None = None
         services.on_query(OpenApplicationTopic, self._enqueue)
 
     def stop(self) -> None:
         """Cancel the pending queries."""
+        self._introductions.stop()
         if self._task is not None:
             self._task.cancel()
 
@@ -59,6 +61,7 @@ class ApplicationTopics:
                 for _, answer in batch:
                     answer(ApplicationTopicOpened(error=str(error)))
             else:
+                self._introductions.add(new)
                 for query, answer in batch:
                     answer(ApplicationTopicOpened(ends[query.client_id]))
                 floors = {one.client_id: one.floor for one, _ in batch if one.floor is not None}
