@@ -3,14 +3,19 @@
 import logging
 import subprocess
 import sys
+from contextlib import closing
 from unittest.mock import Mock
 
 import pytest
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient
 
-from admin.kafka_requirements import cluster_problems
+from admin.kafka_requirements import cluster_problems, missing_requests, version_warnings
 from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import UNCLEAN_ELECTION, KafkaTopics
 from coordinator.kafka_setup import _warn_of_risks
+from kafkaio.clients import new_consumer
+from kafkaio.groups.members import GroupDescriber, GroupMembers
 from kafkaio.metadata import NO_TOPIC_ID, Metadata
 from kafkaio.topics import create_topics, topic_setting
 from tests.compatibility.brokers import custom_kafka
@@ -115,3 +120,28 @@ def test_an_old_broker_without_transactions_or_topic_ids(managed, monkeypatch, c
             "Version",
         ]
     assert "assigns no topic ids" in caplog.text
+
+
+def test_a_cluster_that_does_not_tell_its_free_space_gets_only_a_warning(managed):
+    with topic_administration(managed) as administration:
+        as_redpanda = administration.admin.api_versions() | {"DescribeLogDirs": 2}
+    admin = Mock(api_versions=lambda: as_redpanda)
+    assert (subjects(missing_requests(admin)), subjects(version_warnings(admin))) == ([], ["Disk"])
+
+
+def test_a_group_is_described_without_the_oldest_version_of_the_requests(managed, monkeypatch):
+    """MSK Serverless announces none below 2, and librdkafka sends only 0."""
+    monkeypatch.setenv("SLUICEMQ_TOPIC_CONFIG", "segment.bytes=")
+    [topic, *_] = KafkaTopics("described").of_node("node")
+    create_topics(managed, [topic], replication=1)
+    with closing(new_consumer(managed, {"group.id": "described", "client.id": "member"})) as member:
+        member.subscribe([topic.name])
+        while not member.assignment():
+            member.poll(0.1)
+        expected = GroupDescriber(managed, "described", topic.name).describe()
+        unsupported = KafkaException(KafkaError(KafkaError._UNSUPPORTED_FEATURE))
+        monkeypatch.setattr(AdminClient, "list_groups", Mock(side_effect=unsupported))
+        for group, members in ("described", expected), ("unknown", GroupMembers()):
+            with closing(GroupDescriber(managed, group, topic.name)) as describer:
+                assert describer.describe() == members
+    assert expected.client_ids == {"member"}

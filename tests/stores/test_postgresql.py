@@ -19,6 +19,7 @@ from stores.messages import ArrivedMessage, MessageRange, MessageStore
 from tests.stores.databases import DATABASES
 from tests.stores.rows import acked, message, offsets, write
 from tests.stores.servers import eventually, pgbouncer, running
+from tests.stores.test_bodies import broadcast, sink
 
 pytestmark = pytest.mark.integration
 
@@ -191,3 +192,27 @@ def test_a_batch_behind_pgbouncer_may_mix_parameter_types_and_fail(url):
             for times in (1, 2):
                 assert connection.execute(insert, rows).rowcount == len(rows)
                 assert connection.scalars(text("SELECT n FROM t ORDER BY id")).all() == numbers * times
+
+
+def test_a_sweep_after_a_broadcast_scans_no_messages(url):
+    """The statistics then know one digest, so the planner expects an early match for every other."""
+    fleet = [f"device{number}" for number in range(1_000)]
+    reads = "SELECT seq_scan + idx_scan, seq_tup_read FROM pg_stat_user_tables WHERE relname = 'persisted_message'"
+    others = (
+        "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND backend_type ~ 'client'"
+    )
+    with psycopg.connect(url, autocommit=True) as database:
+
+        def reads_after(action):
+            with closing(open_store(url)) as store:
+                action(store)
+            eventually(lambda: database.execute(others).fetchone() == (1,))  # A session reports as it ends.
+            return database.execute(reads).fetchone()
+
+        reads_after(lambda store: sink(store, [broadcast(offset, fleet, b"x" * 100) for offset in range(3)]))
+        database.execute("ANALYZE")
+        later = [broadcast(offset, "ab", b"%100d" % offset) for offset in range(3, 103)]
+        scans, rows = reads_after(lambda store: sink(store, later))
+        later_scans, later_rows = reads_after(lambda store: store.sweep(0))
+    assert later_scans > scans
+    assert later_rows == rows

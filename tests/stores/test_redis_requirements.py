@@ -12,6 +12,7 @@ from sinks.persisted.store import StoreSettings
 from stores import Limits, StoreUnavailableError, open_store
 from tests.stores.rows import acked, batch_for, cleared, drop, message, offsets, received, write
 from tests.stores.servers import PASSWORD, REDIS_CLUSTER, running
+from tests.stores.test_bodies import broadcast, sink
 from tests.stores.test_expiry import expiring
 
 ROOT = Path(__file__).parents[2]
@@ -93,3 +94,25 @@ def test_an_old_server_is_reported(url, monkeypatch):
     monkeypatch.setattr(redis.Redis, "execute_command", as_redis_6_0)
     with pytest.raises(StoreUnavailableError, match=r"older than Redis 6\.2"):
         PersistedDestination(StoreSettings(url))
+
+
+def test_a_limit_on_the_arguments_of_a_request_is_reported(url, monkeypatch):
+    execute = redis.Redis.execute_command
+
+    def as_elasticache_serverless(client, *command, **options):
+        if len(command) > 3_999:
+            raise redis.ResponseError("too many arguments")
+        return execute(client, *command, **options)
+
+    monkeypatch.setattr(redis.Redis, "execute_command", as_elasticache_serverless)
+    with pytest.raises(StoreUnavailableError, match="ElastiCache Serverless"):
+        PersistedDestination(StoreSettings(url))
+
+
+def test_releasing_messages_does_not_check_the_bodies(url, admin):
+    """A full store is drained by one release for every 500 records of the log."""
+    with closing(open_store(url)) as store:
+        sink(store, [broadcast(offset, ["offline"], b"%100d" % offset) for offset in range(500)])
+        before = admin.info("stats")["total_commands_processed"]
+        store.release(0, batch_for(store, acked(500, 0, client_id="offline")).clients)
+        assert admin.info("stats")["total_commands_processed"] - before < 50

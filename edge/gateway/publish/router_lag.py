@@ -21,7 +21,7 @@ from sluicemq.kafka.timeouts import RoundTrip
 
 MAX_UNROUTED = 16 << 20
 """Bytes. A router on one core needs about half a second for them."""
-_MESSAGE_COST = 2_000  # bytes that take the router as long as a message does apart from its payload
+_MESSAGE_COST = 1_000  # bytes that take the router as long as a message does apart from its payload
 _LEAST_SHARE = 64  # a client with less than this part of `MAX_UNROUTED` is never held
 _PATIENCE = 3.0  # seconds for a probe's answer; a held client's PINGREQ waits that long
 

@@ -326,3 +326,18 @@ async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed,
     of_companions = len(world.companions) * max(len(client.plain) - client.limit, 0)
     assert await client.dropped() - of_companions == len(set(client.plain) - client.acknowledged.keys())
     assert client.world.store.overflows(0) == {}
+
+
+async def test_a_fleet_with_trimmed_queues_shares_the_passes_over_the_log(client):
+    """Their node was lost, so each needs a search for the QoS 2 exchanges that may be open (I27)."""
+    world, fleet = client.world, [f"device{number}" for number in range(40)]
+    for client_id in fleet * 2 * LIMIT:
+        world.route(1, client_id=client_id)
+    world.sink()
+    world.move_partition()
+    edge = client.edge
+    for client_id in fleet:
+        edge.open(client_id=client_id, sent_at_qos_2=None)
+    while not all(buffer.backlog for buffer in edge.devices._buffers.values()):
+        await world.run(10)
+    assert 0 < world.reread <= 3 * len(world.log)

@@ -7,6 +7,7 @@ from kafka import TopicPartition, errors
 
 from admin.stack.ports import free_ports
 from kafkaio.admin import topic_admin
+from kafkaio.admin.inspection import Inspector
 from sluicemq.kafka.connection import KafkaConnection
 from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError, KafkaNotReadyError
 from sluicemq.kafka.security import Tls
@@ -57,3 +58,18 @@ def test_a_missing_temporary_folder_is_not_blamed_on_kafka(monkeypatch, tmp_path
     )
     with pytest.raises(KafkaConfigError, match="TMPDIR"):
         topic_admin.TopicAdmin(connection, 1).await_leaders(["a"])
+
+
+def test_no_request_has_more_changes_than_the_controller_takes(client):
+    client.alter_configs.return_value = {"topic": {}}
+    settings = {f"app{number}": {"retention.ms": "1", "segment.ms": "1"} for number in range(12_000)}
+    topic_admin.TopicAdmin("fake:1", 1).configure(settings)
+    requests = [[resource.name for resource in call.args[0]] for call in client.alter_configs.call_args_list]
+    assert [name for request in requests for name in request] == list(settings)
+    assert 2 * max(map(len, requests)) <= 10_000
+
+
+@pytest.mark.parametrize("error", [errors.IncompatibleBrokerVersion, errors.ClusterAuthorizationFailedError])
+def test_sizes_are_unknown_if_the_cluster_does_not_tell(client, error):
+    client.describe_log_dirs.side_effect = error
+    assert Inspector("fake:1", 1).sizes({"a": [0]}) == {}

@@ -45,6 +45,9 @@ def test_it_never_warns_while_retention_keeps_up():
         (GB, {"retention.ms": "-1"}, 1_000),
         (GB, {"retention.bytes": "100000000", "segment.bytes": "100000000"}, None),
         (GB, {"cleanup.policy": "compact"}, None),
+        (GB, {"remote.storage.enable": "true", "local.retention.ms": "60000", "segment.ms": "60000"}, None),
+        (GB, {"remote.storage.enable": "true", "local.retention.ms": "-2", "segment.ms": "60000"}, 1_000),
+        (GB, {"remote.storage.enable": "false", "local.retention.ms": "60000", "segment.ms": "60000"}, 1_000),
         (None, {}, None),
     ],
 )

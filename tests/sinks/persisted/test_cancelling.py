@@ -6,6 +6,7 @@ import json
 import random
 from collections import Counter
 from dataclasses import asdict, replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -21,6 +22,7 @@ from sinks.persisted.folding import FoldTask, fold_partitions
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
+from stores import StoreUnavailableError
 from telemetry.drop_ranking import DropRanking
 from tests.seeds import seeds
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
@@ -204,3 +206,12 @@ def test_markers_and_merged_acknowledgements_do_not_prevent_cancelling(monkeypat
     monkeypatch.setattr(PartitionFold, "take_all", lambda _fold, record: taken.append(record))
     list(fold_partitions(iter(arrow(rows, len(rows))), FoldTask(None, {})))
     assert len(taken) == 2  # the last message, and what remains of the acknowledgements
+
+
+def test_a_failed_sweep_does_not_fail_the_batch(monkeypatch) -> None:
+    store = RecordingStore()
+    store.sweep = Mock(side_effect=StoreUnavailableError("postgresql://127.0.0.1", "no answer for 30 s"))
+    monkeypatch.setattr(folding, "_opened", lambda _settings: store)
+    [outcome] = fold_partitions(arrow(random_log(random.Random(0)), 1_000), FoldTask(None, {}))
+    assert store.sweep.called
+    assert decode_outcome(outcome.to_pylist()[0]).trouble is None
