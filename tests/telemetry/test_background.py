@@ -21,7 +21,7 @@ HANDLED = {
     "admin/demo/replay.py": 2,
     "admin/node/server.py": 2,
     "coordinator/forwarding/group.py": 1,
-    "coordinator/sessions/returns/scheduler.py": 1,
+    "coordinator/background_reads.py": 2,
     "coordinator/shares/applications/requeue.py": 1,
     "coordinator/shares/commits.py": 1,
     "edge/gateway/access/identity_watcher.py": 1,

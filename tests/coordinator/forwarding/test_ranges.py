@@ -57,7 +57,10 @@ def position(next_offset: int) -> Position:
 def read(reader: OffsetRangeReader, starts: dict[str, Position | None], end: int) -> dict[str, list[int]]:
     found = {name: [] for name in starts}
     backlogs = {
-        name: SimpleNamespace(position=start, take=found[name].append) for name, start in starts.items()
+        name: SimpleNamespace(
+            position=start, begin=start.next_offset if start else 0, take=found[name].append
+        )
+        for name, start in starts.items()
     }
     reader.thread.submit(reader.complete, 0, backlogs, end).result(TIMEOUT)
     return {name: [record.offset for record in records] for name, records in found.items()}
