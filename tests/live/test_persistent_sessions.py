@@ -11,12 +11,12 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
-from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
+from edge.mqtt.packets import Connect, Disconnect, PubAck, PubComp, Publish, PubRec, PubRel, Unsubscribe
 from edge.mqtt.properties import Properties
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import eventually
-from tests.live.raw import drain_uplink
+from tests.live.raw import drain_uplink, raw_connection
 
 pytestmark = pytest.mark.integration
 
@@ -277,3 +277,21 @@ def session_value(kafka: str, client_id: str) -> bytes | None:
             found = message.value()
     consumer.close()
     return found
+
+
+@pytest.mark.parametrize("kind", ["device", "app"])
+async def test_a_resend_keeps_its_qos_if_a_connection_without_deliveries_has_unsubscribed(
+    connect, gw1, gw2, topic, unique, kind
+):
+    name = unique(kind)
+    async with device(gw1, name) as first:
+        await first.subscribe(topic, 1)
+        await (await connect(gw2)).publish(topic, "open", 2)
+        begun = await first.next()
+        await first.leave()
+    async with raw_connection(gw2) as hasty:
+        for packet in Connect(name, clean_start=False), Unsubscribe(1, (topic,)), Disconnect():
+            hasty.send(packet)
+        await hasty.until_end()
+    async with device(gw1, name) as last:
+        assert await last.next() == Publish(topic, b"open", 1, dup=True, packet_id=begun.packet_id)

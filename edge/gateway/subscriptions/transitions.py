@@ -105,10 +105,10 @@ class Transitions:
                         len(others) > _COMPARED or any(overlaps(filter, other) for other in others)
                     ):
                         levels.add(qos)
-            if old and not new and old.qos == 2 and connection.core.in_flight:
+            if old and not new and old.qos == 2 and _may_resend(connection):
                 levels.add(0)  # so it is stored: after this node's loss, it shows that PUBRELs may be due
             # Without its subscription, a message in flight would be resent as it was published [MQTT-4.4.0-1].
-            if len(levels) > 1 or (old and (new or (old.qos == 1 and connection.core.in_flight))):
+            if len(levels) > 1 or (old and (new or (old.qos == 1 and _may_resend(connection)))):
                 yield from levels
             elif new and not new.qos and connection.history is not None:
                 yield 0  # as part of the previous change, it would seem to replace what that one removed
@@ -119,6 +119,12 @@ class Transitions:
             if filter not in changed:
                 filters[self._local.holders(filter)[connection].qos].append(filter)
         return filters
+
+
+def _may_resend(connection: Connection) -> bool:
+    """Whether it has deliveries in flight, or has inherited some that it may not have sent again yet."""
+    has_inherited = connection.handle is not None and connection.handle.sent is None
+    return bool(connection.core.in_flight) or has_inherited
 
 
 def _has_group_at_qos_2(versions: Versions) -> bool:
