@@ -313,6 +313,11 @@ def backlogs(random):
     ]
 
 
+def will_watcher():
+    """A seed has only one, because the verdict counts each will once."""
+    return SubscriberPlan(f"{APPLICATION}wills", V5, f"{WILLS}/#", 2, **_STEADY)
+
+
 @feature
 def wills(random):
     """They have no traffic, because a socket that is closed with unread data can lose its DISCONNECT."""
@@ -322,7 +327,7 @@ def wills(random):
         )
         for number, version in enumerate((V4, V5, V4, V5))
     )
-    return [*clients, SubscriberPlan(f"{APPLICATION}wills", V5, f"{WILLS}/#", 2, **_STEADY)]
+    return list(clients)
 
 
 @feature
@@ -330,7 +335,7 @@ def delayed_wills(random):
     """They return within the delay, at about its end, and well after it."""
     habits = {"online": (0.5, 4.0), "offline": (0.0, 9.0), "will_delay": random.choice((2, 4))}
     clients = (ClientPlan(f"will-delayed-{number}", V5, has_will=True, **habits) for number in range(3))
-    return [*clients, SubscriberPlan(f"{APPLICATION}delayed-wills", V5, f"{WILLS}/#", 2, **_STEADY)]
+    return list(clients)
 
 
 @feature

@@ -14,7 +14,7 @@ from contracts.record_format import Sharing
 from tests.simulation import limits
 from tests.simulation.cluster import Layout
 from tests.simulation.faults import BACKGROUND, FAULTS
-from tests.simulation.features import APPLICATION, FEATURES, witness
+from tests.simulation.features import APPLICATION, FEATURES, will_watcher, witness
 from tests.simulation.kafka.broker import Speed
 
 _NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 2, 2), (3, 0, 0))
@@ -75,6 +75,8 @@ def scenario_of(seed):
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
     background = [name for name in BACKGROUND if random(name).random() < 0.35]
     plans = [plan for name in features for plan in FEATURES[name](random(f"plans of {name}"))]
+    if any(plan.has_will for plan in plans):
+        plans.append(will_watcher())
     plans = [replace(plan, home=f"edge{layout.edges}") if plan.home else plan for plan in plans]
     tiny, speed = limits.choose(random("tiny")), _speed(random("speed"))
     if "full_headers" in limits.traits_of(tiny):  # Publishes then wait for the next rollover.
