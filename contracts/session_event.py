@@ -151,6 +151,8 @@ class ConnectRequested:
     """The provider and name that authenticated it, such as `basic:sensors`; empty without authentication."""
     is_stranger: bool = False
     """Whether it has an integration's client id, but is no integration that resumes its session."""
+    may_repeat: bool = False
+    """Whether its node understands `Rejected.wants_repeat`. It is set only in the first request of a Clean Start."""
 
     @property
     def received_at_ms(self) -> int:
@@ -336,6 +338,8 @@ class Rejected:
 
     connection: str
     reason_code: int
+    wants_repeat: bool = False
+    """Whether the node should ask again instead, unless the client has given this connection up."""
 
 
 @dataclass(frozen=True, slots=True)

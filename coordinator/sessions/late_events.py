@@ -24,6 +24,17 @@ def is_superseded(connect: ConnectRequested, session: SessionRecord, now_ms: int
     return any(node != connect.node and at_ms > connect.received_at_ms for node, at_ms in others)
 
 
+def may_be_abandoned(connect: ConnectRequested, session: SessionRecord) -> bool:
+    """Whether a Clean Start may have been overtaken by its client's next attempt, whose session it would discard.
+
+    Clocks cannot order two attempts that are so close together. But their node knows whether the client still waits.
+    """
+    if not (connect.may_repeat and session.is_persistent) or session.node == connect.node:
+        return False
+    tolerance_ms = LATE_MS if session.state == CONNECTED else 0
+    return connect.received_at_ms <= session.connected_at_ms + tolerance_ms
+
+
 def restored(client_id: str, session: SessionRecord, subscription: Subscription) -> list[Effect]:
     """Write a subscription again that a late tombstone has deleted. For a connected client, its node does that."""
     kind = APPLICATION_KIND if session.client_type == APPLICATION else DEVICE_KIND

@@ -99,7 +99,7 @@ from coordinator.sessions.effects import (
     Subscribe,
     Unsubscribe,
 )
-from coordinator.sessions.late_events import is_superseded, restored
+from coordinator.sessions.late_events import is_superseded, may_be_abandoned, restored
 from coordinator.sessions.presence import Presence
 from coordinator.sessions.quotas import Quotas, is_counted_application
 from coordinator.sessions.records import SessionRecords
@@ -253,6 +253,11 @@ class Ownership:
         session = self._sessions.get(client_id)
         if session is not None and is_superseded(event, session, now_ms):
             yield rejection(client_id, event, SESSION_TAKEN_OVER)
+            return
+        if session is not None and may_be_abandoned(event, session):
+            yield Answer(
+                event.node, client_id, Rejected(event.connection, SESSION_TAKEN_OVER, wants_repeat=True)
+            )
             return
         if event.is_stranger and marking_filter(client_id) in self._subscriptions.of(client_id):
             yield rejection(client_id, event, _CLIENT_IDENTIFIER_NOT_VALID)

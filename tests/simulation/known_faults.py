@@ -43,21 +43,6 @@ def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     return message.qos == 0 and is_held_up
 
 
-def _follows_a_late_clean_start(_scenario, run, violation):
-    def is_wiped(session):
-        """A Clean Start was taken over (0x8e), and the client had given up an earlier one."""
-        attempts = [connection for connection in session.connections if connection.has_clean_start]
-        return any("0x8e" in attempt.end for attempt in attempts[1:])
-
-    for session in filter(is_wiped, run.history.sessions):
-        names = (session.client, *(change.filter for change in session.changes))
-        if any(f" for {name}" in violation.text for name in names):
-            return True
-        if violation.text.startswith(f"{session.client}/") and "ended (clean_start" in violation.text:
-            return True
-    return False
-
-
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
@@ -66,18 +51,13 @@ def _published(run, name):
 KNOWN_FAULTS = {
     "routed-not-retained": KnownFault(
         "A gateway dies between routing a value and retaining it, so its receivers get the older one on subscribing.",
-        (10173,),
+        (),  # It is rare. Seed 10173 shows it at commit e37af6c5.
         _follows_a_value_that_was_only_routed,
     ),
     "late-qos-0": KnownFault(
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
         (176,),
         _is_qos_0_held_up_by_its_node,
-    ),
-    "late-clean-start": KnownFault(
-        "An abandoned CONNECT with Clean Start reaches the owner late, and discards the session of the next one.",
-        (102, 1128),
-        _follows_a_late_clean_start,
     ),
 }
 

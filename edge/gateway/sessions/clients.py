@@ -190,11 +190,15 @@ class Clients:
     def rejected(self, answer: Rejected) -> None:
         """Reject the client."""
         handle = self.find(answer.connection)
-        if handle is not None and handle.phase is Phase.REQUESTED:
-            connection = self._registry[handle]
-            if not self._link.is_remote:  # a remote edge reports the end of every connection
-                self.remove(handle)
-            self._reject(connection, ReasonCode(answer.reason_code))
+        if handle is None or handle.phase is not Phase.REQUESTED:
+            return
+        connection = self._registry[handle]
+        if answer.wants_repeat and (handle.is_provisional or not _has_left_bare(connection)):
+            self._events.send(handle.client_id, self._request_of(handle, may_repeat=False))
+            return
+        if not self._link.is_remote:  # a remote edge reports the end of every connection
+            self.remove(handle)
+        self._reject(connection, ReasonCode(answer.reason_code))
 
     def disconnect_wanted(self, wanted: DisconnectWanted) -> None:
         """End a connection. A `ConnectionEnded` always follows, which also lifts a fence."""
@@ -265,9 +269,12 @@ class Clients:
         queue = self._registry.queue(client_id)
         if not queue or (handle := queue[0]).phase is not Phase.HELD:
             return
-        connection = self._registry[handle]
         handle.enter(Phase.REQUESTED)
-        request = ConnectRequested(
+        self._send(handle, self._request_of(handle, may_repeat=handle.clean_start))
+
+    def _request_of(self, handle: SessionHandle, *, may_repeat: bool) -> ConnectRequested:
+        connection = self._registry[handle]
+        return ConnectRequested(
             self._node,
             self._context.incarnation,
             handle.id,
@@ -285,8 +292,8 @@ class Clients:
             credentials=connection.credentials,
             is_stranger=handle.client_id.startswith(CLIENT_ID_PREFIX)
             and (handle.clean_start or not handle.is_integration),
+            may_repeat=may_repeat,
         )
-        self._send(handle, request)
 
     def send_connack(self, handle: SessionHandle, session: Session | None) -> None:
         """Accept the client."""
@@ -375,7 +382,7 @@ class Clients:
         is_stalled = self._link.is_remote and self._link.stalled_for > self._round_trip.limit(_STALLED)
         for connection, since in [(self._registry[one], at) for one, at in self._waiting_since.items()]:
             # A client that has left may be at another node by now; its late CONNECT must not take that over (I14).
-            has_left = is_stalled and connection.core.is_draining and not connection.core.backlog_bytes
+            has_left = is_stalled and _has_left_bare(connection)
             if (since < oldest or has_left) and connection.handle is not None:
                 self.end(connection.handle, ReasonCode.SERVER_UNAVAILABLE)
         self._sweeper = self._loop.call_later(_SWEEP, self._sweep) if self._waiting_since else None
@@ -438,6 +445,11 @@ class Clients:
 def end_reason(connection: Connection, event: ConnectionEnded) -> str:
     """The `reason` in the presence message of an accepted connection's end."""
     return NODE_LOST if connection.is_fenced else reason_name(event.reason_code)
+
+
+def _has_left_bare(connection: Connection) -> bool:
+    """Whether the client has closed the connection, and has sent nothing but its CONNECT."""
+    return connection.core.is_draining and not connection.core.backlog_bytes
 
 
 def _is_superseded(connection: Connection, handle: SessionHandle, other: SessionHandle) -> bool:

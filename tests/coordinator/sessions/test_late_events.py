@@ -65,3 +65,19 @@ def test_no_tolerated_clock_rejects_a_moving_client_or_admits_a_late_connect(bro
             ownership, newcomer = after(connect("gw1", 20_000 + first)), connect("gw2", sent_at + second)
             ownership.apply("id", newcomer, 20_500 + owner)
             assert (ownership.session("id").pending == newcomer) is takes_over
+
+
+@pytest.mark.parametrize(
+    ("history", "received_at_ms", "is_asked"),
+    [
+        ([NEWER], 20_001, True),
+        ([NEWER], 22_001, False),
+        ([NEWER, end_of(NEWER)], 19_999, True),
+        ([NEWER, end_of(NEWER)], 20_001, False),
+        ([replace(NEWER, expiry=0)], 20_001, False),
+    ],
+)
+def test_a_clean_start_that_may_have_been_overtaken_has_to_be_repeated(history, received_at_ms, is_asked):
+    ownership, request = after(*history), connect("gw1", received_at_ms, clean_start=True, may_repeat=True)
+    effects = ownership.apply("id", request, received_at_ms + 700)
+    assert (effects == [Answer("gw1", "id", Rejected(request.connection, 0x8E, True))]) is is_asked

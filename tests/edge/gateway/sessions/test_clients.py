@@ -540,3 +540,15 @@ async def test_a_stopping_node_closes_waiting_connects_without_a_refusal() -> No
     await harness.clients.close(1)
     assert harness.state(connection) is State.CLOSED
     assert connection.core.data_to_send() == []
+
+
+@pytest.mark.parametrize(("pipelined", "has_closed"), [(b"", False), (b"\xe0\x00", True), (b"", True)])
+async def test_a_clean_start_is_repeated_unless_its_client_has_given_up(pipelined, has_closed):
+    here = Harness()
+    connection = here.connect(clean_start=True)
+    connection.data_received(pipelined)
+    if has_closed:
+        connection.connection_lost(None)
+    here.clients.rejected(Rejected(connection.id, 0x8E, wants_repeat=True))
+    is_given_up = has_closed and not pipelined
+    assert [request.may_repeat for request in here.said] == ([True] if is_given_up else [True, False])
