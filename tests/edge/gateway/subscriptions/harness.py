@@ -39,7 +39,7 @@ class FakeClient:
         self.has_published = self.is_persistent = False
         self.is_fenced, self.reason, self.answers = False, None, []
         self.handle = SimpleNamespace(
-            id=self.id, client_id="c", client_type="DEVICE", is_persistent=is_persistent
+            id=self.id, client_id="c", client_type="DEVICE", is_persistent=is_persistent, sent=()
         )
         self.core = SimpleNamespace(state=State.CONNECTED, limits=ServerLimits(), in_flight=0)
         self.core.confirm_subscribe = self.core.confirm_unsubscribe = lambda _, codes: self.answers.append(
