@@ -9,7 +9,9 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from bench.chaos.history import ROUTER
 from bench.chaos.verdict import Guarantee
+from tests.simulation import limits
 from tests.simulation.report import message_in
 
 
@@ -43,6 +45,12 @@ def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     return message.qos == 0 and is_held_up
 
 
+def _waits_behind_a_publish_in_its_uplink(scenario, run, violation):
+    is_at_an_edge = violation.guarantee == Guarantee.BYSTANDERS and "@edge" in violation.text
+    has_lost_the_router = any(failure.role == ROUTER for failure in run.history.failures)
+    return is_at_an_edge and has_lost_the_router and "full_headers" in limits.traits_of(scenario.tiny)
+
+
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
@@ -58,6 +66,11 @@ KNOWN_FAULTS = {
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
         (176,),
         _is_qos_0_held_up_by_its_node,
+    ),
+    "uplink-waits-for-router": KnownFault(
+        "While the router is down, a publish whose routes do not fit into a header holds up its edge's whole uplink.",
+        (20008,),
+        _waits_behind_a_publish_in_its_uplink,
     ),
 }
 
