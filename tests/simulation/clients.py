@@ -70,6 +70,10 @@ class CarelessPlan(PublisherPlan):
     """It ends its connections with a packet that the broker must refuse."""
 
 
+_UNTIL_REFUSED = 30.0
+"""Seconds. A node may hold packets back for 10, and then wait as long for their answers."""
+
+
 class Careless(Publisher):
     async def _work(self, client):
         await asyncio.sleep(self._choice.uniform(*self.plan.online) / 2)
@@ -89,6 +93,12 @@ class Careless(Publisher):
         self._record(f"sent a packet with {kind}")
         self.client = None  # Nothing follows it.
         client._transport.write(packet)
+
+    async def _stay(self, client):
+        """It leaves the closing to the node. A client that closes first cannot expect answers."""
+        await super()._stay(client)
+        if self._session.connections[-1].bad_packet_at < NEVER:
+            await asyncio.wait([client.ended], timeout=_UNTIL_REFUSED)
 
 
 @dataclass(frozen=True)

@@ -232,6 +232,14 @@ async def cut_off(stage, role):
         await stage.hold(name)
 
 
+@fault(weight=0.0)
+async def offline_site(stage):
+    """The spooling edge loses its lease, and joins again with the clients that it has accepted meanwhile."""
+    name, lease = stage.cluster.edges[-1], stage.cluster.layout.settings["lease"]
+    async with stage.failing(EDGE, name, "is cut off for longer than its lease"), _cut_off(stage, name):
+        await stage.hold(name, [(lease + 2.0, lease + 10.0)])
+
+
 @fault(weight=4.0)
 async def slow_kafka_client(stage):
     """One reader or writer falls behind all others of its node."""

@@ -9,7 +9,6 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bench.chaos.history import STORE
 from bench.chaos.verdict import Guarantee
 from tests.simulation import limits
 from tests.simulation.report import message_in
@@ -59,14 +58,6 @@ def _is_overtaken_through_an_offline_edge(scenario, run, violation):
     return spooled_by is not None and spooled_by not in older.sent_through
 
 
-def _is_unanswered_while_the_store_is_away(_scenario, run, violation):
-    if "had no answer when its connection was closed for a later packet" not in violation.text:
-        return False
-    sent_at = _published(run, message_in(violation.text)).sent_at
-    outages = (failure for failure in run.history.failures if failure.role == STORE)
-    return any(outage.began_at < sent_at < outage.ended_at for outage in outages)
-
-
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
@@ -89,11 +80,6 @@ KNOWN_FAULTS = {
         "A publish whose routes do not fit into a header holds up its edge's whole uplink until the next rollover.",
         (30324, 30339, 30351),
         _waits_behind_a_publish_in_its_uplink,
-    ),
-    "unanswered-without-store": KnownFault(
-        "While the store is away, a bad packet closes a connection before an earlier publish is answered.",
-        (96,),
-        _is_unanswered_while_the_store_is_away,
     ),
     "moved-to-offline-edge": KnownFault(
         "While no coordinator runs, a publisher that moves to a spooling edge overtakes its earlier messages.",

@@ -22,6 +22,8 @@ _NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 
 _STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "hash_clientid", "local")
 _ROLLOVERS = (2.0, 6.0, 60.0)
 _GROWING_SHARE = 0.1
+_OFFLINE_SHARE = 0.5
+"""Of the seeds with a spool."""
 _QUEUED_BYTES = 120
 """For each message: a little more than it counts."""
 
@@ -74,6 +76,8 @@ def scenario_of(seed):
     possible = [name for name, fault in FAULTS.items() if fault.is_possible(layout)]
     weights = [FAULTS[name].weight for name in possible]
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
+    if "spool" in features and random("offline_site").random() < _OFFLINE_SHARE:
+        faults.append("offline_site")
     if random("grow").random() < _GROWING_SHARE:
         faults.append("grow")
     background = [name for name in BACKGROUND if random(name).random() < 0.35]
@@ -124,6 +128,7 @@ def _layout(random, features, queues):
     )
     # Drawn last, so that the recorded seeds keep their other choices.
     settings["app_removal_delay"] = random.choice((0.5, 600.0))
+    settings["drain_seconds"] = random.choice((0.0, 2.0))
     return layout
 
 
