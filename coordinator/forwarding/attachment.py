@@ -62,6 +62,8 @@ class Attachment:
         self._unread = BitMap64()
         self._stored_from = 0
         """The store lacks the unread messages before this offset."""
+        self._log_start = 0
+        """Retention has deleted the log before this offset, so only the store has those messages."""
         self._held: list[tuple[Message | Event, int | None]] | None = None
         self._bytes = self._held_bytes = self._cleared = 0
         self._summary: BacklogSummary | None = None
@@ -113,6 +115,8 @@ class Attachment:
     @property
     def reads_store(self) -> bool:
         """Whether the next read is for `take_page`, and not for `replay`."""
+        if self.read_from < self._log_start:
+            return True
         return bool(self._unread) and self._stored_from <= self._unread.min() < self.backlog_end
 
     def hold(self) -> None:
@@ -144,10 +148,20 @@ class Attachment:
 
     def take_page(self, start: int, messages: Sequence[Message], end: int | None) -> None:
         """Take what the store has from `start` to `end`, which is None if it has nothing."""
-        self.is_reading = False
-        if start <= self.read_from:
+        if start <= self.read_from < self._log_start:
+            stop = min(end or self._log_start, self._log_start)
+            deleted = [message for message in messages if message.offset < stop]
+            self.replay(deleted, range(start, stop), is_last=False)
+        elif start <= self.read_from:
             self._stored_from = messages[0].offset if messages else end or self.backlog_end
             self._fill(messages)
+        self.is_reading = False
+
+    def turn_to_store(self, log_start: int) -> None:
+        """End a read of the log that has begun before the log's first offset."""
+        self._log_start = log_start
+        self._take_held()
+        self.is_reading = False
 
     def replay(self, records: Sequence[Message | Event], offsets: range, *, is_last: bool) -> None:
         """Take the client's records in a range of the log; `is_last` if the held ones follow without a gap."""
@@ -157,9 +171,7 @@ class Attachment:
             if start >= offsets.stop:
                 self.is_reading = True
                 return
-            # What retention has deleted is skipped, unless the store may have it.
-            end = offsets.stop if start >= self.backlog_end else min(offsets.stop, self._stored_from)
-            self._fill([one for one in records if isinstance(one, Message)], range(offsets.start, end))
+            self._fill([record for record in records if isinstance(record, Message)], offsets)
         elif not self._is_following and offsets.start <= start:
             self._catch_up(records, offsets.stop, is_last=is_last)
 

@@ -1,4 +1,7 @@
-"""Reads the log for connected clients that are behind the cursor. The store and its limits play no part (I6)."""
+"""Reads the log for connected clients that are behind the cursor, so the store's limits do not apply to them (I6).
+
+A client turns to the store only for what retention has deleted from the log.
+"""
 
 from __future__ import annotations
 
@@ -75,15 +78,20 @@ class CatchUp:
                 attachment.hold()
         clients = {one.client_id for one in served}
         limit = max(sum(one.max_messages for one in served), _MIN_RECORDS)
-        found, reached = await asyncio.get_running_loop().run_in_executor(
-            self._ranges.thread, self._ranges.scan, self._cursor.partition, clients, range(start, end), limit
+        loop, partition = asyncio.get_running_loop(), self._cursor.partition
+        found, reached = await loop.run_in_executor(
+            self._ranges.thread, self._ranges.scan, partition, clients, range(start, end), limit
         )
+        # Afterwards, because retention can also overtake the scan.
+        log_start = await loop.run_in_executor(self._ranges.thread, self._ranges.start, partition)
         for attachment in served:
             if attachment.is_closed:
                 continue
-            attachment.replay(
-                found.get(attachment.client_id, ()), range(start, reached), is_last=reached >= live
-            )
+            if attachment.read_from < log_start:
+                attachment.turn_to_store(log_start)
+            else:
+                records = found.get(attachment.client_id, ())
+                attachment.replay(records, range(start, reached), is_last=reached >= live)
             if not attachment.is_reading:
                 self._behind.remove(attachment)
             if attachment.can_send or not attachment.is_reading:

@@ -59,14 +59,18 @@ class World:
         self.services, self.forwarders = Services(), []
         self._sources = 0
         self._ranges = OffsetRangeReader("unused", TOPICS.persisted)
-        self._ranges._offsets = SimpleNamespace(end=lambda *_: len(self.log), starts=lambda *_: {0: 0})
+        self.log_start = 0
+        """Retention has deleted the records before it."""
+        self._ranges._offsets = SimpleNamespace(
+            end=lambda *_: len(self.log), starts=lambda *_: {0: self.log_start}
+        )
         self._ranges._ranges = SimpleNamespace(records=self._records)
         self.reread = 0
         self.budget = QueueBudget(32 << 20)
         self.add_forwarder()
 
     def _records(self, _topic, _partition, start, end):
-        for record in self.log[start:end]:
+        for record in self.log[max(start, self.log_start) : end]:
             self.reread += 1
             yield record
 

@@ -36,6 +36,23 @@ async def test_the_stores_limit_does_not_apply(world, tmp_path, cause):
     assert await edge.drain() == expected
 
 
+@pytest.mark.parametrize("backlog", [0, 30])
+@pytest.mark.parametrize("deleted", [1, 35, 60])
+@pytest.mark.parametrize("max_queued", [10, 1_000])
+async def test_what_retention_has_deleted_comes_from_the_store(world, backlog, deleted, max_queued):
+    edge = Edge(world, max_queued=max_queued, max_bytes=100_000)
+    expected = world.route(backlog, padding=30_000)
+    world.sink()
+    await edge.connect(receive_maximum=1)
+    expected += world.route(60, padding=30_000)
+    await world.run()
+    world.sink()
+    world.log_start = backlog + deleted
+    world.route(2, first=backlog + 58)  # The router repeats them.
+    expected += world.route(3)
+    assert await edge.drain() == expected
+
+
 async def test_a_move_during_a_store_outage(world, edge):
     await edge.connect()
     world.store.backlogs = Mock(side_effect=StoreUnavailableError("store", "down"))

@@ -110,7 +110,7 @@ async def test_what_only_the_store_still_has_is_delivered(world, edge):
     expected = world.route(20, padding=LARGE)
     world.sink()
     world.move_partition()
-    world._ranges._ranges.records = lambda *_: iter(())  # retention has emptied the log
+    world.log_start = len(world.log)
     await edge.connect()
     assert await edge.drain() == expected
 
