@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from bench.chaos.history import ROUTER, Arrival, Message
+from bench.chaos.history import Arrival, Message
 from bench.chaos.verdict.cases import Case, Guarantee
 from bench.chaos.verdict.excuses import Cause, Excuse
 from bench.chaos.verdict.receivers import Evidence, Subscriber
@@ -78,17 +78,15 @@ def _made_by_failure(
     if deadlines.is_late(message, arrival.at):
         return []
     earlier = [one for one in copies if one.arrival.at < arrival.at]
+    if any(other.arrival.qos == arrival.qos for other in earlier):
+        return []
     failures = []
-    if all(one.arrival.qos != arrival.qos for one in earlier):
-        excuse = Excuse.BOTH_LEVELS
-        for one in session.connections[: arrival.connection]:
-            if message.sent_at < one.ended_at:
-                failures += evidence.health.outages(one.ended_at, one.ended_at, one.node)
-    else:
-        excuse = Excuse.QOS_0_TWICE
-        if arrival.qos == 0 and all(one.connection is not copy.connection for one in earlier):
-            failures += evidence.history.failed(copy.connection.opened_at, arrival.at, (ROUTER,))
+    for connection in session.connections[: arrival.connection]:
+        if message.sent_at < connection.ended_at:
+            failures += evidence.health.outages(connection.ended_at, connection.ended_at, connection.node)
     return [
-        Cause.of_failure(excuse, one, session.client, deadlines.exposed(one.began_at, one.over_at))
+        Cause.of_failure(
+            Excuse.BOTH_LEVELS, one, session.client, deadlines.exposed(one.began_at, one.over_at)
+        )
         for one in failures
     ]

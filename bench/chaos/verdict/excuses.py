@@ -29,7 +29,6 @@ class Excuse(StrEnum):
     DISPATCHED_AGAIN = "dispatched again after a failure"
     WRITTEN_AGAIN = "written again after a failure"
     BOTH_LEVELS = "at both levels after a node's loss"
-    QOS_0_TWICE = "QoS 0 twice after a router's failure"
     SPOOLED = "left in a spool"
     DUE_TOGETHER = "due at about the same time"
     SECOND_COPY = "only its resent copy arrived"

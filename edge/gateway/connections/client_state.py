@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from edge.gateway.connections.held_messages import HeldMessages
     from edge.gateway.matching.history import SubscriptionHistory
     from edge.gateway.matching.last_sent import LastSent
+    from edge.gateway.matching.move import Move
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from edge.mqtt.packets import Publish
     from identity.rules import Permissions
@@ -60,6 +61,7 @@ class ClientState:
         "keep_alive",
         "last_sent",
         "max_subscriptions",
+        "move",
         "outflow",
         "own_rate",
         "permissions",
@@ -119,6 +121,8 @@ class ClientState:
         """The earlier subscriptions of its persistent session, while messages may predate a change."""
         self.last_sent: LastSent | None = None
         """The retained values that its persistent session was sent last."""
+        self.move: Move | None = None
+        """Set if its persistent session has come from another node with subscriptions."""
         self.held_messages: HeldMessages | None = None
         """Set while a new subscription gets its retained messages."""
         self.is_fenced = False

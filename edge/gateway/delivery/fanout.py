@@ -259,6 +259,13 @@ class Fanout:
             if subscription.qos:
                 return  # the session's log delivers it
         qos = record.qos if record.qos < subscription.qos else subscription.qos  # `min` is a call
+        move = connection.move
+        if (
+            move is not None
+            and not is_group(route.filter)
+            and move.is_newer_than(route.partition, route.offset)
+        ):
+            return
         if not qos and connection.outflow is not None and connection.core.withholds(record.topic):
             self._counters.drop("dropped_denied", connection.client_id)
             if self._tracer is not None:

@@ -1,4 +1,4 @@
-"""Gets the end offsets of `tbmq.msg.all` when an edge starts, and before a remote edge adds a subscription.
+"""Gets the end offsets of `tbmq.msg.all`: at the start, for a session that moves, and for a remote edge's subscription.
 
 A remote edge sees neither the offsets of its publishes nor periodic probes. With stale floors, a new subscription could
 get its client's earlier publish (I15), or old messages that a restarted router replays.
@@ -19,11 +19,12 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 
 
 class SubscriptionFloors:
-    """One query serves all SUBSCRIBEs of a loop iteration, and queries are pipelined."""
+    """One query serves all callers of a loop iteration, and queries are pipelined."""
 
     def __init__(self, link: Link, offsets: DeduplicationOffsets) -> None:
         self._link, self._offsets = link, offsets
-        self._next: asyncio.Event | None = None
+        self._waiting: list[Callable[[], None]] = []
+        """For the next query."""
 
     async def load(self) -> None:
         """Exclude the messages before this incarnation, which a restarted or resumed router may write again."""
@@ -31,23 +32,27 @@ class SubscriptionFloors:
 
     def refresh(self) -> asyncio.Event | None:
         """An event that is set when the known offsets cover all earlier publishes; None if they do already."""
-        if self._link.is_remote and self._next is None:
-            self._next = asyncio.Event()
-            asyncio.get_running_loop().call_soon(self._ask_next, self._next)
-        return self._next
+        if not self._link.is_remote:
+            return None
+        refreshed = asyncio.Event()
+        self.ask(refreshed.set)
+        return refreshed
 
     def ask(self, done: Callable[[], None]) -> None:
         """Call back when the known offsets cover all that is in `tbmq.msg.all` now."""
+        if not self._waiting:
+            asyncio.get_running_loop().call_soon(self._ask_for_waiting)
+        self._waiting.append(done)
+
+    def _ask_for_waiting(self) -> None:
+        waiting, self._waiting = self._waiting, []
 
         def answered(answer: PublishEnds) -> None:
             self._see(answer)
-            done()
+            for done in waiting:
+                done()
 
         self._link.ask(GetPublishEnds(), answered)
-
-    def _ask_next(self, refreshed: asyncio.Event) -> None:
-        self._next = None
-        self.ask(refreshed.set)
 
     def _see(self, answer: PublishEnds) -> None:
         for partition, end in enumerate(answer.ends):

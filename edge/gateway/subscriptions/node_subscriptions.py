@@ -18,6 +18,7 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.link.replies import ask
 from edge.gateway.matching.local import LocalSubscriptions
+from edge.gateway.matching.move import Move
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
@@ -153,6 +154,8 @@ class NodeSubscriptions:
         if granted.history is not None:
             self._registry.retained.resume(connection, granted.history.values)
         pending = PendingWrites(partial(self._writer.when_written, connection.client_id, done))
+        if granted.moved and stored and connection.is_persistent:
+            self._note_move(connection, pending.add())
         self._in_batches(connection, list(stored), restore, pending.add())
         self._transitions.resume(connection, pending.add())
         self.drop_unauthorized(connection, pending.done)
@@ -186,6 +189,16 @@ class NodeSubscriptions:
         self._queues.stop()
         self._exclusive.stop()
         self._checker.stop()
+
+    def _note_move(self, connection: Connection, done: Done) -> None:
+        """Its query travels together with the subscriptions' records, so it adds no round trip."""
+        move = connection.move = Move()
+
+        def refreshed() -> None:
+            move.floors = self._registry.offsets.floors()
+            done()
+
+        self._floors.ask(refreshed)
 
     def _compare(self, connection: Connection, restored: list[Subscription], writes: PendingWrites) -> None:
         """Confirm the subscriptions that the log has, and rewrite the others."""

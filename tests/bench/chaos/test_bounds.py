@@ -202,11 +202,11 @@ class TestRepeats:
         violations, excused = traffic.result()
         assert (violations, excused.get(Excuse.RESENT, 0)) == result
 
-    @pytest.mark.parametrize(("role", "result"), [(ROUTER, (0, {Excuse.QOS_0_TWICE: 1})), (SINK, (1, {}))])
-    def test_qos_0_repeats_only_if_the_router_fails_after_a_move(self, role, result):
+    @pytest.mark.parametrize("role", [ROUTER, SINK])
+    def test_no_failure_excuses_a_repeat_at_qos_0(self, role):
         traffic = self.repeating([89], qos=0)
         traffic.fail(role, role, 100)
-        assert traffic.result() == result
+        assert traffic.result() == (1, {})
 
 
 class TestRetained:

@@ -117,15 +117,12 @@ class Copies:
             matching = self._local.counting(connection, copy.topic, lookup.filter)
             others = {name: one for name, one in matching.items() if name not in reading.new_filters}
             others.pop(lookup.filter, None)
+        predates = subscription.is_newer_than
+        if (move := connection.move) is not None:
+            predates = move.on_downlink(subscription).is_newer_than
+            others = {name: move.on_downlink(other) for name, other in others.items()}
         decision = self._order.decide(
-            kind,
-            connection,
-            lookup.since,
-            lookup.filter,
-            copy.topic,
-            *position,
-            subscription.is_newer_than,
-            others,
+            kind, connection, lookup.since, lookup.filter, copy.topic, *position, predates, others
         )
         if decision is Decision.WAIT:
             self._awaits_downlink = True

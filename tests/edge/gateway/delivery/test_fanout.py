@@ -45,7 +45,7 @@ class FakeClient:
     """The fan-out's view of a connection; the test controls the client side."""
 
     is_slow = False
-    history = held_messages = None
+    history = held_messages = move = None
     outflow: Outflow | None = None
 
     def __init__(self, client_id: str, *, is_persistent: bool = False) -> None:

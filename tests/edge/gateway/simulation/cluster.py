@@ -239,6 +239,17 @@ class Cluster:
     def _follow(self, topic, take):
         self._readers[topic] = take
 
+    def hold_downlink(self, node):
+        """The node falls behind. Returns a function that lets it catch up."""
+        topic, held = self._topics.downlink(node), []
+        take, self._readers[topic] = self._readers[topic], held.extend
+
+        def release():
+            self._readers[topic] = take
+            take(held)
+
+        return release
+
     def _to_edge(self, topic, value, headers=()):
         self._channels[topic](self._readers[topic], [Message(topic, 0, 0, None, value, list(headers))])
 

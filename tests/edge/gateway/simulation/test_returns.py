@@ -81,6 +81,37 @@ def test_a_resumed_session_misses_nothing(name, seeds):
         assert returning_run(name, seed) == [], f"seed {seed}"
 
 
+@pytest.mark.parametrize("name", ["device", "app"])
+@pytest.mark.parametrize("has_neighbour", [False, True])
+@pytest.mark.parametrize("qos", [0, 1])
+@simulated
+async def test_a_node_that_is_behind_repeats_nothing_for_a_client_that_moves_to_it(name, has_neighbour, qos):
+    chance = Random(1)
+    cluster, client = await subscribed(name, chance, {"a": 0})
+
+    async def move(subscriber, node):
+        subscriber.leave()
+        subscriber.connect(node)
+        await settle()
+
+    if has_neighbour:
+        neighbour = connect("clean", cluster, chance, 10)
+        await settle()
+        await move(neighbour, "gw2")
+        await subscribe(neighbour, {"a": 0})
+    await move(client, "gw2")
+    cluster.roll_over()  # The router keeps this route for a while.
+    await move(client, "gw1")
+    catch_up = cluster.hold_downlink("gw2")
+    cluster.publish("a", qos)
+    await settle()
+    await move(client, "gw2")
+    catch_up()
+    cluster.publish("a", qos)
+    await settle()
+    assert [arrival.message for arrival in client.sessions[0].arrivals] == cluster.published
+
+
 @pytest.mark.parametrize(("name", "count"), [("device", 2), ("app", 2), ("device", 1_300)])
 @simulated
 async def test_a_return_writes_only_what_differs(name, count):
