@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import chain
 from threading import Event as Flag
 
 from contracts.client_offsets import client_offsets
@@ -69,13 +70,11 @@ class OffsetRangeReader:
         keys, room = set(map(encode_key, wanted)), _SCAN_BYTES
         found: dict[str, list[Message | Event]] = {}
         for message in self._ranges.records(self._topic, partition, offsets.start, offsets.stop):
-            key, own = message.key() or b"", []
-            if key in keys or (key[:1] == LIST_SEPARATOR and not keys.isdisjoint(key.split(LIST_SEPARATOR))):
-                own = [one for one in _decode(message, wanted) if one.client_id in wanted]
+            own = _decode_wanted(message, keys, wanted)
             for record in own:
                 found.setdefault(record.client_id, []).append(record)
             limit -= len(own)
-            room -= memory_of(own) if own else len(key) + len(message.value() or b"")
+            room -= memory_of(own) if own else len(message.key() or b"") + len(message.value() or b"")
             if room <= 0 or limit <= 0:
                 return found, offset_of(message) + 1
         return found, offsets.stop
@@ -105,13 +104,32 @@ class OffsetRangeReader:
         return await loop.run_in_executor(self._slow_thread, self.search, partition, searches)
 
     def _pass(self, partition: int, scans: list[Scan]) -> None:
+        """Read only the parts of the log that some scan needs, each of them once."""
         position = 0
         while scans := [scan for scan in scans if scan.offsets and scan.offsets.stop > position]:
             position = max(position, min(scan.offsets.start for scan in scans))
-            end = max(scan.offsets.stop for scan in scans if scan.offsets.start <= position)
-            keys = {scan.key for scan in scans}
-            found, position = self.scan(partition, keys, range(position, end), _FOLLOWED)
-            scans = [scan for scan in scans if not _is_satisfied(scan, found.get(scan.key, ()))]
+            scans, position = self._feed(partition, scans, position)
+
+    def _feed(self, partition: int, scans: list[Scan], start: int) -> tuple[list[Scan], int]:
+        """Read as far as the scans that include `start` need. Returns the unsatisfied scans, and the offset reached."""
+        waiting: dict[str, list[Scan]] = {}
+        for scan in scans:
+            waiting.setdefault(scan.key, []).append(scan)
+        keys = set(map(encode_key, waiting))
+        leading = {scan for scan in scans if start in scan.offsets}
+        end = max(scan.offsets.stop for scan in leading)
+        for message in self._ranges.records(self._topic, partition, start, end):
+            for record in _decode_wanted(message, keys, waiting):
+                own = waiting[record.client_id]
+                for satisfied in [
+                    scan for scan in own if record.offset in scan.offsets and scan.take(record)
+                ]:
+                    own.remove(satisfied)
+                    leading.discard(satisfied)
+            if not leading:
+                end = offset_of(message) + 1
+                break
+        return list(chain.from_iterable(waiting.values())), end
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""
@@ -124,10 +142,6 @@ class OffsetRangeReader:
             thread.shutdown(wait=True, cancel_futures=True)
 
 
-def _is_satisfied(scan: Scan, records: Iterable[Message | Event]) -> bool:
-    return any(scan.take(record) for record in records if record.offset in scan.offsets)
-
-
 def _repeats(start: Position | None) -> Repeats:
     return Repeats.from_json(start.repeats) if start else Repeats()
 
@@ -136,6 +150,14 @@ def _is_repeat(repeats: Repeats, message: Message) -> bool:
     return repeats.is_repeat(
         message.source_partition, message.source_offset, message.client_id, message.filter
     )
+
+
+def _decode_wanted(message: KafkaMessage, keys: set[bytes], wanted: Container[str]) -> list[Message | Event]:
+    """The records of the wanted clients. Their `keys` spare decoding those of all others."""
+    key = message.key() or b""
+    if key in keys or (key[:1] == LIST_SEPARATOR and not keys.isdisjoint(key.split(LIST_SEPARATOR))):
+        return [record for record in _decode(message, wanted) if record.client_id in wanted]
+    return []
 
 
 def _decode(message: KafkaMessage, wanted: Container[str]) -> Sequence[Message | Event]:

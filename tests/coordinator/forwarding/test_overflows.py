@@ -36,7 +36,6 @@ def limit():
 async def client(world, server, limit, monkeypatch):
     monkeypatch.setattr("coordinator.forwarding.overflows.INTERVAL", 0)
     monkeypatch.setattr("coordinator.forwarding.catch_up._SLICE", 7)
-    monkeypatch.setattr("coordinator.forwarding.ranges._FOLLOWED", 3)
     world.store.close()
     world.store = open_store(**server.fresh(), limits=Limits(limit))
     world.move_partition()
