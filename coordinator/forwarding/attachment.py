@@ -109,8 +109,11 @@ class Attachment:
         return self._unread.min() if self._unread else self.next_offset
 
     def read_until(self, live: int) -> int:
-        """Where a read of the log can end, given the cursor's position."""
-        return self._unread.max() + 1 if self._unread else live
+        """Where a read of the log can end, given the cursor's position. It has no room for later messages."""
+        if not self._unread:
+            return live
+        wanted = min(len(self._unread), max(self.max_messages, 1))
+        return self._unread[wanted - 1] + 1
 
     @property
     def reads_store(self) -> bool:

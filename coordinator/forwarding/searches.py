@@ -56,7 +56,7 @@ def cleared(key: str, offsets: range, end: int) -> Search[Sequence[int]]:
 
 def unsettled(key: str, overflow: Overflow, end: int) -> Search[Sequence[int]]:
     """Where an overflow has unfinished messages that no forwarder has given up yet."""
-    span = _FIRST_SPAN
+    span = max(_FIRST_SPAN, end - overflow.last)  # each pass reads that much anyway
     while True:  # backwards, because an overflow can span days of the log
         start = max(overflow.first, overflow.last - span)
         found = _UnsettledMessages(range(start, overflow.last + 1), overflow.first)

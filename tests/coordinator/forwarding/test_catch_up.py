@@ -53,6 +53,15 @@ async def test_what_retention_has_deleted_comes_from_the_store(world, backlog, d
     assert await edge.drain() == expected
 
 
+async def test_a_small_queue_reads_each_part_of_a_long_backlog_about_once(world):
+    expected = world.route(300, padding=30_000)
+    world.move_partition(has_store=False)
+    edge = Edge(world, max_queued=3, max_bytes=100_000)
+    await edge.connect()
+    assert await edge.drain() == expected
+    assert world.reread <= 3 * len(world.log)
+
+
 async def test_a_move_during_a_store_outage(world, edge):
     await edge.connect()
     world.store.backlogs = Mock(side_effect=StoreUnavailableError("store", "down"))
