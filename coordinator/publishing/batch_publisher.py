@@ -1,4 +1,4 @@
-"""Publishes messages in Kafka transactions: persistent QoS 2, wills, due delayed messages, and those of the intake.
+"""Publishes messages in Kafka transactions: retained, persistent QoS 2, wills, due delayed, and those of the intake.
 
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
 """

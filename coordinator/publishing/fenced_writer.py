@@ -37,7 +37,7 @@ class FencedWriter:
         self._stopping = threading.Event()
         self._transactions = open_transactions(self._stopping.is_set)
         self._thread = ThreadPoolExecutor(1, "fenced-writer")
-        self._stalls = Stalls("QoS 2 and discards")
+        self._stalls = Stalls("Retained messages, QoS 2 and discards")
         self._queue: deque[_Write] = deque()
         self._has_work = asyncio.Event()
         self._task: asyncio.Task[None] | None = None

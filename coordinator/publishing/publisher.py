@@ -1,10 +1,10 @@
 """Publishes the messages of the edge in this process.
 
-A message passes the barrier, gets its pending routes (I2) and is appended. One with RETAIN then also goes to
-`tbmq.msg.retained` before it is settled (I9).
+A message passes the barrier, gets its pending routes (I2) and is appended.
 
-QoS 2 of a persistent session goes to the `FencedWriter` instead, which has its own producer. To keep its
-connection's order (I3), it waits for that connection's appends, and later messages follow it until all are committed.
+Two kinds need a second record, and a crash must not leave one without the other: a message with RETAIN (I9), and QoS 2
+of a persistent session (I5). They go to the `FencedWriter`, which has its own producer. To keep its connection's order
+(I3), such a message waits for that connection's appends, and later messages follow it until all are committed.
 """
 
 from __future__ import annotations
@@ -23,15 +23,13 @@ from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import delayed_bytes
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.postponed import PostponedPublishes
-from coordinator.publishing.records import Prepared, PublishRecords, retained_headers
+from coordinator.publishing.records import Prepared, PublishRecords
 from coordinator.retained.quota import RetainedQuota
-from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.barrier import LogBarrier
 from kafkaio.batching import EXCHANGE_PAUSES
-from sluicemq.formats.headers import Headers
 from sluicemq.formats.topics import DELAYED_PREFIX
 
 Release = Callable[[list[InboundMessage]], None]
@@ -52,14 +50,16 @@ class Publisher:
         context: CoordinatorContext,
         make_barrier: Callable[[Release], LogBarrier[InboundMessage]],
         routes: PendingRoutes,
-        retained: RetainedWriter,
+        subscriptions_read: Callable[[], Header],
         retained_quota: RetainedQuota,
         delaying: DelayedPublisher,
         fenced: FencedWriter,
     ) -> None:
+        """`subscriptions_read` returns that header for a retained message that is published now."""
         self._appender = context.publish_appender
         self._records = PublishRecords(context.topics, context.partitioner)
-        self._routes, self._retained, self._delaying = routes, retained, delaying
+        self._routes, self._delaying = routes, delaying
+        self._subscriptions_read = subscriptions_read
         self._barrier = make_barrier(self._release)
         self._fenced, self._retained_quota = fenced, retained_quota
         # By connection id: how many messages each producer has, and which ones wait for the appends.
@@ -100,7 +100,7 @@ class Publisher:
                     message.settle(FENCED)
                 elif is_delayed and not self._delaying.quota.admits(message):
                     message.settle(DELAYED_QUOTA_EXCEEDED)
-                elif message.exchange or connection_id in committing:
+                elif message.exchange or (message.retain and not is_delayed) or connection_id in committing:
                     self._commit(self._prepare(message, is_delayed=is_delayed))
                 else:
                     (self._delay if is_delayed else self._append)(message)
@@ -142,25 +142,15 @@ class Publisher:
 
     def _append(self, message: InboundMessage) -> None:
         routes, version = self._routes_header(message), self._routes.version(message.qos)
-        retained = None
-        if message.retain and self._reserve_retained(message):  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
-            retained = retained_headers(message.headers, self._retained.read_header())
         topic, key, headers, partition = self._records.of(message, routes, None, version)
-        appended = partial(self._appended, message, retained)
-        self._appender.append(topic, message.payload, key, headers, appended, partition)
+        self._appender.append(
+            topic, message.payload, key, headers, partial(self._appended, message), partition
+        )
 
-    def _appended(
-        self, message: InboundMessage, retained: Headers | None, error: KafkaError | None, record: Message
-    ) -> None:
+    def _appended(self, message: InboundMessage, error: KafkaError | None, record: Message) -> None:
         offset = record.offset()  # None for a retry that Kafka recognized as a duplicate
         result = Result() if offset is None else _new_tuple(Result, (None, record.partition(), offset))
-        if retained is None or error is not None:
-            self._settle(message, result, error)
-        else:
-            done = partial(self._settle, message, result)
-            self._retained.append(
-                message.topic, message.payload, retained, result.partition, result.offset, done
-            )
+        self._settle(message, result, error)
 
     def _delay(self, message: InboundMessage) -> None:
         quota = self._delaying.quota
@@ -190,11 +180,17 @@ class Publisher:
             self._delaying.quota.reserve(slot.key, delayed_bytes(message))
             return Prepared(message, slot=slot)
         routes = self._routes_header(message)
-        read = self._retained.read_header() if message.retain and self._reserve_retained(message) else None
+        is_retained = message.retain and self._reserve_retained(message)  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
+        read = self._subscriptions_read() if is_retained else None
         return Prepared(message, routes, read, version=self._routes.version(message.qos))
 
     def _commit(self, prepared: Prepared) -> None:
         connection_id = prepared.message.connection_id
+        if (
+            not connection_id
+        ):  # The node's own `$SYS` events need no order with its values, so they do not follow.
+            self._fenced.write(connection_id, prepared, prepared.message.settle)
+            return
         self._committing[connection_id] = self._committing.get(connection_id, 0) + 1
         self._held.setdefault(connection_id, []).append(prepared)
         if connection_id not in self._appending:

@@ -69,7 +69,7 @@ class PublishingService:
                 pause=context.config.batch_delay,
             ),
             subscriptions.pending,
-            retained.writer,
+            retained.read_header,
             retained.quota,
             self._delaying,
             self.fenced,

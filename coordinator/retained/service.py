@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection
 
-from contracts import publish_record
+from contracts import publish_record, retained_record
 from contracts.link.retained import (
     CancelRetainedRead,
     NextRetainedPage,
@@ -47,10 +47,11 @@ class RetainedService:
         config = context.config
         self.quota = RetainedQuota(self.view, config.retained_max, config.retained_max_bytes, counters)
         self.quota.allowance.is_loading = True
-        self.writer = RetainedWriter(topic, context.publish_appender, subscriptions_read)
+        self._subscriptions_read = subscriptions_read
+        self._writer = RetainedWriter(topic, context.publish_appender)
         self._publishes = context.topics.publishes
         recent = RecentSubscriptions()
-        repairs = Repairs(self.writer, counters, lambda node: node == context.node or node in services.peers)
+        repairs = Repairs(self._writer, counters, lambda node: node == context.node or node in services.peers)
         self._updates = ViewUpdates(self.view, self.quota, repairs, recent, counters)
         starts = dict.fromkeys(range(partitions), 0)
         self._tail = LogTail(context.reader, topic, starts, self._updates.take, compact_retained)
@@ -83,8 +84,12 @@ class RetainedService:
         for peer in list(self._reads):
             self._close(peer)
 
+    def read_header(self) -> tuple[str, bytes]:
+        """The `subscriptions-read` header for a publish that is appended now."""
+        return retained_record.subscriptions_header(self._subscriptions_read())
+
     async def keep_found(self, published: Collection[Message]) -> None:
-        """Complete the retained publishes among these, whose node failed between its two appends."""
+        """Complete the retained publishes among these, whose legacy gateway failed between its two appends."""
         for message in published:
             if message.topic() != self._publishes:
                 continue  # a delayed message is retained when it is due
@@ -100,7 +105,7 @@ class RetainedService:
         if winner is not None and winner.partition == record.partition and winner.offset >= record.offset:
             return
         done: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
-        self.writer.append_again(record, done.set_result)
+        self._writer.append_again(record, done.set_result)
         if (error := await asyncio.shield(done)) is not None:
             log.warning("Cannot retain the message of %r: %s", record.topic[:80], error)
 

@@ -23,18 +23,6 @@ class KnownFault:
     """Takes the scenario, the run and a violation."""
 
 
-def _follows_a_value_that_was_only_routed(_scenario, run, violation):
-    newer = re.search(r"^the value .+ follows (\S+#\d+) for ", violation.text)
-    if newer is None:
-        return False
-    message = _published(run, newer[1])
-    failures = (failure for failure in run.history.failures if failure.component == message.sent_through[0])
-    is_interrupted = any(
-        message.sent_at <= failure.began_at < message.acknowledged_at for failure in failures
-    )
-    return is_interrupted and len(message.sent_through) > 1
-
-
 def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     if violation.guarantee != Guarantee.ORDER or (name := message_in(violation.text)) is None:
         return False
@@ -64,13 +52,6 @@ def _published(run, name):
 
 
 KNOWN_FAULTS = {
-    "routed-not-retained": KnownFault(
-        "A gateway dies between routing a value and retaining it, so its receivers get the older one on subscribing.",
-        # It is rare: seed 10173 shows it at commit e37af6c5. A transaction for each retained publish would prevent it,
-        # but takes four times as long until the PUBACK.
-        (),
-        _follows_a_value_that_was_only_routed,
-    ),
     "late-qos-0": KnownFault(
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
         (176,),

@@ -55,8 +55,8 @@ FAULTS = {
         edits=[
             Edit(
                 "coordinator.publishing.publisher:Publisher._append_ready",
-                "message.exchange or connection_id in committing",
-                "message.exchange",
+                " or connection_id in committing",
+                "",
             )
         ],
         violates={Guarantee.ORDER},

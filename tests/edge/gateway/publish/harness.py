@@ -15,7 +15,6 @@ from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.publisher import Publisher
 from coordinator.retained.quota import RetainedQuota
-from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.limits.rate import Rate
 from edge.gateway.publish.pipeline import PublishPipeline
@@ -172,7 +171,7 @@ class Setting:
             context,
             self._barrier,
             self.routes,
-            RetainedWriter("retained", self.kafka, lambda: {0: 5, 1: 6}),
+            lambda: ("subscriptions-read", b"5,6"),
             self.retained,
             DelayedPublisher(context.partitioner, self.quota),
             SimpleNamespace(superseded=(), write=lambda _, *write: self.fenced.append(write)),

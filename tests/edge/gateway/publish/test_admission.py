@@ -257,11 +257,11 @@ async def test_beyond_a_small_allowance_publishes_wait_in_order_for_the_quota_to
     for number in (1, 2, 3):
         setting.publish(number, payload=b"%d" % number, topic=f"t{number}", retain=number < 3)
     setting.release()
-    assert [value for value, *_ in setting.kafka.appended] == [b"1"]
+    assert [prepared.message.payload for prepared, _ in setting.fenced] == [b"1"]
     setting.retained.allowance.is_loading = False
     await eventually(lambda: setting.waiting, "the retry")
     setting.release()
-    assert [value for value, *_ in setting.kafka.appended] == [b"1", b"2", b"3"]
+    assert [prepared.message.payload for prepared, _ in setting.fenced] == [b"1", b"2", b"3"]
 
 
 @pytest.mark.parametrize("room", [0, 1])

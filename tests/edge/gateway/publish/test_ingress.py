@@ -149,67 +149,17 @@ async def test_qos_0_is_dropped_while_kafka_stalls(monkeypatch: pytest.MonkeyPat
     assert len(setting.waiting) == 10
 
 
-async def test_a_retained_publish_is_confirmed_when_both_logs_have_it(setting: Setting) -> None:  # I9
-    setting.routes.add(0, 7, "t", "gw2")
-    setting.publish(1, qos=2, payload=b"x", retain=True)
-    setting.publish(2)
+@pytest.mark.parametrize("qos", [0, 1, 2])
+async def test_a_retained_publish_is_routed_only_together_with_its_retained_record(setting, qos):  # I9
+    setting.publish(qos and 1, qos=qos, payload=b"x", retain=True)
     setting.release()
-    setting.kafka.acknowledge(1)
-    setting.kafka.acknowledge(0, place=(3, 42))
-    assert not setting.connection.confirmed
-    [_, _, (value, headers, _)] = setting.kafka.appended
-    assert value == b"x"
-    assert headers == [
-        ("client-id", b"c"),
-        ("qos", b"2"),
-        ("retain", b"1"),
-        ("subscriptions-read", b"5,6"),  # without the routes
-        ("id", b"3:42"),
-    ]
-    setting.kafka.acknowledge(2)
-    assert setting.connection.confirmed == [(1, 0), (2, 0)]
+    [(prepared, committed)] = setting.fenced
+    assert prepared.subscriptions_read == ("subscriptions-read", b"5,6")
+    assert setting.kafka.appended == setting.connection.confirmed == []
+    assert setting.ingress.held_bytes > 0
+    committed(Result(None, 3, 42))
+    assert setting.connection.confirmed == ([(1, 0)] if qos else [])
     assert setting.ingress.held_bytes == 0
-
-
-async def test_an_empty_payload_is_a_tombstone_and_a_will_is_retained_as_well(setting: Setting) -> None:
-    setting.publish(0, qos=0, retain=True)
-    setting.release()
-    setting.kafka.acknowledge(0)
-    assert setting.connection.held_bytes  # counts among the connection's pending writes
-    assert setting.kafka.appended[0][0] == b""
-    assert setting.kafka.appended[1][0] is None
-    setting.kafka.acknowledge(1)
-    assert not setting.connection.held_bytes
-
-
-async def test_a_failed_publish_is_not_retained(setting: Setting) -> None:
-    setting.publish(1, retain=True)
-    setting.publish(2, retain=True)
-    setting.publish(3, retain=True)
-    setting.release()
-    setting.kafka.acknowledge(0, KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
-    setting.kafka.acknowledge(1, place=(0, -1))  # Kafka reports no offset for some retries
-    setting.kafka.acknowledge(2, place=(0, 2))
-    setting.kafka.acknowledge(3, KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
-    assert len(setting.kafka.appended) == 4
-    refused = ReasonCode.QUOTA_EXCEEDED
-    assert setting.connection.confirmed == [(1, refused), (2, refused), (3, refused)]
-
-
-async def test_retained_records_keep_the_order_of_the_publishes_when_the_queue_is_full(
-    setting: Setting,
-) -> None:
-    for number in (1, 2, 3):
-        setting.publish(number, payload=b"%d" % number, retain=True)
-    setting.release()
-    setting.kafka.is_full = True
-    for position in range(3):
-        setting.kafka.acknowledge(position, place=(0, position))
-    setting.kafka.is_full = False
-    for resume in setting.kafka.room:
-        resume()
-    retained = [(value, dict(headers)["id"]) for value, headers, _ in setting.kafka.appended[3:]]
-    assert retained == [(b"1", b"0:0"), (b"2", b"0:1"), (b"3", b"0:2")]
 
 
 async def test_a_freeze_is_detected_before_the_append(setting):
