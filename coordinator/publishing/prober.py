@@ -17,6 +17,7 @@ from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
 from kafkaio.records import position_of
 from sluicemq.kafka.errors import KafkaIOError, OffsetsRewoundError
+from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
@@ -24,6 +25,7 @@ log = logging.getLogger(__name__)
 _IDLE = 10  # intervals between probes while there is no route to prune
 _UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
 _SILENT_SECONDS = 2.0  # then no message waits for the router to load its routes
+_PROBE_ROUND_TRIPS = 8  # two appends and two fetches, each of which may wait behind another
 _WARN_SECONDS = 60.0  # between warnings while it stays down
 
 
@@ -40,7 +42,9 @@ class Prober:
         view: RouterView,
         interval: float,
         on_first_answer: Callable[[], None],
+        kafka: RoundTrip,
     ) -> None:
+        self._kafka = kafka
         self._topic, self._partitions, self._node = topic, source_partitions, node
         self._appender = appender
         self._routes = routes
@@ -108,7 +112,7 @@ class Prober:
         A fence makes the router load all routes before it routes these messages. It stops a running query, which
         delays every client. But a silent router delivers nothing anyway, and each new query passes the fence.
         """
-        if self._view.silence(self._loop.time()) >= _SILENT_SECONDS:
+        if self._view.silence(self._loop.time()) >= self._kafka.limit(_SILENT_SECONDS, _PROBE_ROUND_TRIPS):
             self.pruner.request([sys.maxsize for _ in self._view.tables])
 
     def _tick(self) -> None:

@@ -92,6 +92,7 @@ class PublishingService:
             self.router_view,
             context.config.probe_interval,
             self._routed,
+            context.round_trip,
         )
         context.services.on_request(ProbeAnswered, self._probe_answered)
         context.services.on_query(GetPublishEnds, self._get_ends)

@@ -15,9 +15,9 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from admin.stack.wheel import SOURCE
 
-FIRST, SECOND, THIRD, FOURTH = "9f661f1", "96e907ea", "39f0ace3", "00262d46"
-LATEST = "61346aa5"
-"""Release 0.4.0. CI and the test hosts upgrade from it; the upgrades from older releases are in the long suite."""
+FIRST, SECOND, THIRD, FOURTH, FIFTH = "9f661f1", "96e907ea", "39f0ace3", "00262d46", "61346aa5"
+LATEST = "5157155f"
+"""Release 0.5.0. CI and the test hosts upgrade from it; the upgrades from older releases are in the long suite."""
 
 _STACK = """
 import json, pathlib, sys

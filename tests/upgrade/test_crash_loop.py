@@ -6,12 +6,11 @@ import pytest
 
 from admin.stack.embedded import StackOptions, embedded_stack
 from tests.live.device import device, publish_all
-from tests.upgrade.release import Release
+from tests.upgrade.release import FIFTH, Release
 from tests.upgrade.sessions import SETTINGS, peer
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
-FOURTH = "61346aa5"
 DEVICES = [f"device{number}" for number in range(700)]
 IMAGE = "x" * (1_000 << 10)
 AT_ONCE = 20
@@ -33,7 +32,7 @@ async def receive_image(client):
 
 async def test_the_message_is_delivered_after_the_upgrade(tmp_path):
     data, store = tmp_path / "data", f"sqlite:///{tmp_path}/store.db"
-    with Release(FOURTH, tmp_path / "release", SETTINGS).stack(data, store=store) as old:
+    with Release(FIFTH, tmp_path / "release", SETTINGS).stack(data, store=store) as old:
         await for_each_device(old.mqtt[0], lambda client: client.subscribe("firmware", 1))
         async with peer(old.mqtt[0]) as publisher:
             await publish_all(publisher, "firmware", [IMAGE, "next"])

@@ -25,7 +25,7 @@ from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.settings_log import SettingsLog
 from tests.live.peers import eventually
-from tests.upgrade.release import FOURTH, LATEST, SECOND, Release
+from tests.upgrade.release import FIFTH, FOURTH, LATEST, SECOND, Release
 from tests.upgrade.sessions import (
     QUEUED,
     SETTINGS,
@@ -148,6 +148,15 @@ async def wait_until_upgrade_is_due(kafka):
         await sluicemq(kafka, "status", "--forget-router", "router")
 
 
+async def upgrade_format(kafka):
+    await wait_until_upgrade_is_due(kafka)
+    assert not await asyncio.to_thread(listed_kinds, kafka)
+    async with asyncio.timeout(SECONDS):
+        while (finished := await finish_upgrade(kafka)).returncode:
+            # The oldest releases do not report a sink's stop, so it counts until its last report is overdue.
+            assert "upgrade or stop sink sluicemq-sink." in finished.stderr
+
+
 def listed_kinds(kafka):
     """The last headers' names of the list records in one partition."""
     records = RangeReader(kafka).records(TOPICS.persisted, 0, 0, Offsets(kafka).end(TOPICS.persisted, 0))
@@ -155,10 +164,11 @@ def listed_kinds(kafka):
 
 
 @pytest.mark.parametrize(
-    "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FOURTH, SECOND))]
+    "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FIFTH, FOURTH, SECOND))]
 )
 async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
     release = Release(commit, tmp_path / "release", SETTINGS)
+    has_old_format = commit != LATEST
     edge = MqttAddress("edge1", LOOPBACK, *free_ports(1))
     async with AsyncExitStack() as running:
         old = running.enter_context(release.stack(tmp_path / "data", gateways=2, partitions=1))
@@ -193,6 +203,7 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
         await traffic.arrives(20)
 
         assert (await sluicemq(old.kafka, "topics", "create", "--partitions", "1")).returncode == 0
+        assert (await sluicemq(old.kafka, "topics", "repair")).returncode == 0
         for name, part, milestone in (
             ("router", router.router_part(data, old.kafka, 1, name="router2"), router.STARTED),
             ("sink", sink.sink_part(data, old.kafka, sink.Sinks(old.store)), sink.STARTED),
@@ -201,17 +212,14 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
             await asyncio.to_thread(old.stop_part, name)
             await traffic.arrives(traffic.sent)
         for address in old.mqtt:
-            assert f"gateway {address.node}" in (await finish_upgrade(old.kafka)).stderr
+            if has_old_format:
+                assert f"gateway {address.node}" in (await finish_upgrade(old.kafka)).stderr
             await asyncio.to_thread(old.stop_part, address.node)
             await start(gateway_part(address, old.kafka, old.store, SETTINGS), gateway.ROUTED)
             await traffic.arrives(traffic.sent)
 
-        await wait_until_upgrade_is_due(old.kafka)
-        assert not await asyncio.to_thread(listed_kinds, old.kafka)
-        async with asyncio.timeout(SECONDS):
-            while (finished := await finish_upgrade(old.kafka)).returncode:
-                # The oldest releases do not report a sink's stop, so it counts until its last report is overdue.
-                assert "upgrade or stop sink sluicemq-sink." in finished.stderr
+        if has_old_format:
+            await upgrade_format(old.kafka)
         async with asyncio.timeout(SECONDS):
             while await asyncio.to_thread(listed_kinds, old.kafka) != {"event", "filter"}:
                 await traffic.arrives(traffic.sent + 20)

@@ -22,7 +22,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from kafkaio.topics import partition_count
 from tests.live.device import device, publish_all
 from tests.live.peers import eventually, within
-from tests.upgrade.release import FIRST, FOURTH, LATEST, SECOND, THIRD, Release
+from tests.upgrade.release import FIFTH, FIRST, FOURTH, LATEST, SECOND, THIRD, Release
 from tests.upgrade.sessions import (
     QUEUED,
     SETTINGS,
@@ -76,7 +76,7 @@ async def test_upgrade_from_the_first_release(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FOURTH, SECOND))]
+    "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FIFTH, FOURTH, SECOND))]
 )
 async def test_a_stopped_stack_continues_with_its_sql_stores(tmp_path, commit):
     async with used_stack(Release(commit, tmp_path / "release", SETTINGS), tmp_path) as (_, open_deliveries):

@@ -20,6 +20,7 @@ from kafkaio.appender import Appender
 from kafkaio.clients import new_admin
 from kafkaio.topics import create_topics
 from sluicemq.kafka.errors import OffsetsRewoundError
+from sluicemq.kafka.timeouts import RoundTrip
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.live.peers import Peer, eventually
 
@@ -85,7 +86,9 @@ def test_skipping_moves_the_end_past_every_used_offset(brokers, monkeypatch):
 async def test_a_running_gateway_notices_a_reused_offset():
     reports = []
     appender = SimpleNamespace(append=lambda *record: reports.append(record[4]), pending=0)
-    probing = Prober("all", 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None)
+    probing = Prober(
+        "all", 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None, RoundTrip(10)
+    )
 
     def probe(offset):
         probing.start()
@@ -103,7 +106,17 @@ async def test_a_clock_that_kafka_rejects_is_fatal(brokers):
     fatal = asyncio.get_running_loop().create_future()
     appender = Appender(brokers.bootstrap, fatal.set_result)
     brokers.fail_next_produce(KafkaError.INVALID_TIMESTAMP)
-    Prober(TOPICS.publishes, 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None).start()
+    Prober(
+        TOPICS.publishes,
+        1,
+        "gw1",
+        appender,
+        PendingRoutes(),
+        RouterView(1, 1),
+        60,
+        lambda: None,
+        RoundTrip(10),
+    ).start()
     assert "NTP" in str(await asyncio.wait_for(fatal, 20))
 
 

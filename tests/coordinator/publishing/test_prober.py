@@ -10,6 +10,7 @@ from contracts.route_table import DEVICE
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
+from sluicemq.kafka.timeouts import RoundTrip
 
 
 @pytest.mark.parametrize("unsent_records", [0, 1])
@@ -17,7 +18,15 @@ def test_an_outage_is_logged_once_a_minute_with_its_duration(unsent_records, mon
     loop = Mock()
     monkeypatch.setattr("asyncio.get_running_loop", lambda: loop)
     prober = Prober(
-        "all", 1, "gw1", Mock(pending=unsent_records), PendingRoutes(), RouterView(1, 1), 1, Mock()
+        "all",
+        1,
+        "gw1",
+        Mock(pending=unsent_records),
+        PendingRoutes(),
+        RouterView(1, 1),
+        1,
+        Mock(),
+        RoundTrip(10),
     )
     tick = prober.start
     for second in range(200):
@@ -27,19 +36,21 @@ def test_an_outage_is_logged_once_a_minute_with_its_duration(unsent_records, mon
     assert [one.args[0] for one in caplog.records if one.name == Prober.__module__] == [10, 70, 130, 190]
 
 
-@pytest.mark.parametrize("is_down", [True, False], ids=["down", "behind"])
-def test_only_a_silent_router_is_fenced_for_a_publish_that_waits(is_down, monkeypatch):
+@pytest.mark.parametrize("cause", ["down", "behind", "slow Kafka"])
+def test_only_a_silent_router_is_fenced_for_a_publish_that_waits(cause, monkeypatch):
+    is_down = cause == "down"
+    monkeypatch.setattr(RoundTrip, "seconds", 2.0 if cause == "slow Kafka" else 0.001)
     loop, appender, routes = Mock(), Mock(pending=0), PendingRoutes()
     loop.call_soon.side_effect = lambda step, *arguments: step(*arguments)
     monkeypatch.setattr("asyncio.get_running_loop", lambda: loop)
     for offset in range(50_000):
         routes.add(offset % 2, offset // 2, "fleet", f"{offset:036}", DEVICE)
-    prober = Prober("all", 3, "gw1", appender, routes, RouterView(3, 2), 1, Mock())
+    prober = Prober("all", 3, "gw1", appender, routes, RouterView(3, 2), 1, Mock(), RoundTrip(10))
     loop.time.return_value = 0
     prober.start()
     for second in range(1, 10):
         loop.time.return_value = second
-        if not is_down:
+        if cause == "behind":
             prober.answered(ProbeAnswer(1, 0, second, 0, 0, 1))  # one of the six parts
         assert not routes.fits("fleet", 1, MIN_ROUTES_ROOM)
 

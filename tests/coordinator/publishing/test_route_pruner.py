@@ -14,6 +14,7 @@ from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from kafkaio import KafkaError, Message
+from sluicemq.kafka.timeouts import RoundTrip
 from tests.live.peers import eventually
 from tests.seeds import seeds
 
@@ -39,7 +40,9 @@ class Coordinator:
 
     def __init__(self, cluster):
         self.cluster, self.routes, self.unsent = cluster, PendingRoutes(), [deque() for _ in PARTITIONS]
-        self.probing = Prober("all", 2, "gw", self, self.routes, RouterView(2, 2), 1, lambda: None)
+        self.probing = Prober(
+            "all", 2, "gw", self, self.routes, RouterView(2, 2), 1, lambda: None, RoundTrip(10)
+        )
         self.probing._loop = SimpleNamespace(time=lambda: cluster.now, call_later=lambda *_: None)
 
     def append(self, _topic, _value, _key, headers, durable, partition):
