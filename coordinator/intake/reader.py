@@ -1,4 +1,4 @@
-"""Reads a changing set of sources over one consumer.
+"""Turns the records of a changing set of sources into batches.
 
 Idle edges write heartbeats and reports all the time, and each would cost a transaction, behind which other edges'
 messages would wait. So such records gather for a moment (I28). A source's next urgent record takes them along.
@@ -6,36 +6,27 @@ messages would wait. So such records gather for a moment (I28). A source's next 
 
 from __future__ import annotations
 
-import logging
 import math
 import time
 from collections import deque
 from collections.abc import Iterable
 
+from coordinator.intake.consumers import SourceConsumers
 from coordinator.intake.records import Entry
 from coordinator.intake.sources import Source
-from kafkaio import Kafka, Message, TopicPartition
-from kafkaio.batches import poll_batch
-from kafkaio.clients import READER_SETTINGS, new_consumer
-from kafkaio.connection_watch import ConnectionWatch
-from sluicemq.kafka.timeouts import round_trip
-
-log = logging.getLogger(__name__)
+from kafkaio import Kafka, Message
 
 _BATCH = 4_000  # entries; a transaction costs about the same whatever it contains
 _GATHER_SECONDS_PER_SOURCE = 0.002
 _LONGEST_GATHER = 0.5  # seconds
-_SETTINGS = READER_SETTINGS | {"enable.partition.eof": False}
 
 
 class SourceReader:
     """For one thread at a time."""
 
     def __init__(self, kafka: Kafka) -> None:
-        self._kafka, self._watch = kafka, ConnectionWatch(kafka)
-        self._consumer = new_consumer(kafka, _SETTINGS, logged=True)
-        self._assigned: dict[object, Source] = {}
-        """By topic and partition."""
+        self._consumers = SourceConsumers(kafka, on_lost=self._read_again)
+        self._assigned: set[Source] = set()
         self._fetched: deque[tuple[Source, Message]] = deque()
         """Left for the next batch, because a spool's records have many entries."""
         self._gathered: dict[Source, list[Entry]] = {}
@@ -68,14 +59,8 @@ class SourceReader:
         return found
 
     def _read(self, seconds: float) -> dict[Source, list[Entry]]:
-        trip = round_trip(self._kafka).seconds
-        if not self._fetched and (batch := poll_batch(self._consumer, _BATCH, seconds, trip)) is not None:
-            self._watch.reset()
-            for error in batch.errors:
-                log.warning("The intake is retrying a read: %s", error.str())
-            self._fetched.extend((self._assigned[one.topic(), one.partition()], one) for one in batch.records)
-        elif not self._fetched and self._assigned:
-            self._replace_if_lost()
+        if not self._fetched:
+            self._fetched = deque(self._consumers.fetch(_BATCH, seconds))
         found: dict[Source, list[Entry]] = {}
         room = _BATCH
         while self._fetched and room > 0:
@@ -88,31 +73,25 @@ class SourceReader:
     def pause(self, source: Source, seconds: float) -> None:
         """Drop what has been fetched of a source, and read it again later."""
         source.paused_until = time.monotonic() + seconds
-        self._assign(set(self._assigned.values()) - {source})
+        self._assign(self._assigned - {source})
 
     def close(self) -> None:
         """Disconnect."""
-        self._consumer.close()
+        self._consumers.close()
 
-    def _replace_if_lost(self) -> None:
-        if self._watch.is_lost(self._consumer, next(iter(self._assigned.values())).topic):
-            log.info("The intake reaches no broker; replacing its consumer")
-            self._consumer.close()
-            self._consumer = new_consumer(self._kafka, _SETTINGS, logged=True)
-            self._watch.reset()
-            sources, self._assigned = set(self._assigned.values()), {}
-            self._gathered.clear()  # they are read again
-            self._assign(sources)
+    def _read_again(self, sources: set[Source]) -> None:
+        everything = self._assigned
+        self._assign(everything - sources)
+        self._assign(everything)
 
     def _assign(self, wanted: set[Source]) -> None:
-        assigned = set(self._assigned.values())
-        if removed := assigned - wanted:
-            self._consumer.incremental_unassign([TopicPartition(one.topic, one.partition) for one in removed])
-            self._fetched = deque(one for one in self._fetched if one[0] not in removed)
-            for source in removed:
-                self._gathered.pop(source, None)
-        if added := wanted - assigned:
-            self._consumer.incremental_assign(
-                [TopicPartition(one.topic, one.partition, one.next_offset) for one in added]
+        if removed := self._assigned - wanted:
+            self._fetched = deque(
+                (source, record) for source, record in self._fetched if source not in removed
             )
-        self._assigned = {(one.topic, one.partition): one for one in wanted}
+            for source in removed:
+                self._consumers.remove(source)
+                self._gathered.pop(source, None)
+        for source in wanted - self._assigned:
+            self._consumers.add(source)
+        self._assigned = wanted

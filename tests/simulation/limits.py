@@ -57,9 +57,11 @@ _SELDOM = {
         "coordinator.subscriptions.pending_routes:_ROW_BYTES": MAX_PUBLISH_RECORD_BYTES // 2,
         "coordinator.subscriptions.pending_routes:_LISTED_BYTES": MAX_PUBLISH_RECORD_BYTES // 2,
     },
-    # Each payload is one that an edge caches, heartbeats gather, and each downlink has its own round of a proof.
+    # Each payload is one that an edge caches, the intake has several consumers, heartbeats gather, and each downlink
+    # has its own round of a proof.
     "like_many_edges": {
         "contracts.link.pages:_SMALLEST_SINGLE": 1,
+        "coordinator.intake.consumers:_SOURCES_PER_CONSUMER": 2,
         "coordinator.intake.reader:_GATHER_SECONDS_PER_SOURCE": 1.0,
         "kafkaio.drain_barrier:_DOWNLINKS_PER_ROUND": 1,
         "kafkaio.drain_barrier:UNKNOWN_PER_MARKER": 1,

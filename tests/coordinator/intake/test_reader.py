@@ -9,6 +9,7 @@ from confluent_kafka import Message
 
 from contracts.link.envelope import PUBLISH, Envelope
 from contracts.link.leases import EdgeRecord, Heartbeat
+from coordinator.intake import consumers
 from coordinator.intake import reader as module
 from coordinator.intake.reader import SourceReader
 from coordinator.intake.sources import Uplink
@@ -20,9 +21,10 @@ HEARTBEAT = Heartbeat.__name__
 class Edges:
     def __init__(self, monkeypatch, count=500, lease_ms=60_000):
         self.now, self._fetches, self._offsets = 0.0, deque(), iter(range(1_000_000))
-        monkeypatch.setattr(module, "new_consumer", Mock())
-        monkeypatch.setattr(module, "ConnectionWatch", lambda _: Mock(is_lost=lambda *_: False))
-        monkeypatch.setattr(module, "poll_batch", self._poll)
+        monkeypatch.setattr(consumers, "_MOST_CONSUMERS", 1)
+        monkeypatch.setattr(consumers, "new_consumer", Mock())
+        monkeypatch.setattr(consumers, "ConnectionWatch", lambda _: Mock(is_lost=lambda *_: False))
+        monkeypatch.setattr(consumers, "poll_batch", self._poll)
         monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: self.now))
         self.uplinks = [
             Uplink(f"uplink{number}", f"edge{number}", EdgeRecord("boot", lease_ms), "gw1", Mock())
