@@ -87,7 +87,9 @@ class Coordinator:
         )
         self.indicators = self._monitoring.indicators
         context.services.on_query(DescribeCluster, self._describe)
-        context.services.on_request(Heartbeat, lambda peer, _: peer.emit(LeaseRenewed()))
+        context.services.on_request(
+            Heartbeat, lambda peer, _: peer.emit(LeaseRenewed(self._monitoring.status()))
+        )
 
         self._shutdown = AsyncExitStack()  # runs in reverse order
         self._shutdown.callback(self._clock.stop)

@@ -8,6 +8,7 @@ import msgspec
 
 from contracts.link.envelope import SpoolPosition
 from contracts.link.messages import Event, Query, Request
+from contracts.link.monitoring import CoordinatorStatus
 from contracts.link.port import BEST_EFFORT, Result
 from sluicemq.formats.errors import RecordError
 
@@ -73,6 +74,9 @@ class CheckSettings(Query[SettingsChecked], frozen=True):
 
 class LeaseRenewed(Event, frozen=True):
     """Shows that the link works in both directions."""
+
+    status: CoordinatorStatus | None = None
+    """It spares the edge a query (I28). Coordinators up to 0.5.0 omit it."""
 
 
 class Heartbeat(Request, frozen=True):

@@ -27,4 +27,4 @@ class CoordinatorStatus(Event, frozen=True):
 
 
 class GetCoordinatorStatus(Query[CoordinatorStatus], frozen=True):
-    """A remote edge asks periodically."""
+    """A remote edge asks at its start, and periodically while no `LeaseRenewed` brings the answer."""

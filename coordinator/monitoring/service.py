@@ -16,7 +16,6 @@ from coordinator.monitoring.router_status import router_failure, router_indicato
 from coordinator.monitoring.trace_switches import TraceSwitches
 from coordinator.publishing.service import PublishingService
 from coordinator.retained.service import RetainedService
-from coordinator.services import Answer, Peer
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio import OFFSET_BEGINNING, OFFSET_END
 from telemetry.health import CachedCheck, Check
@@ -85,7 +84,7 @@ class MonitoringService:
             context.node, config.sys_interval, live_nodes, coordinators, retained.view, publishing.publish
         )
         self._switches = TraceSwitches(services, counters)
-        services.on_query(GetCoordinatorStatus, self._answer_status)
+        services.on_query(GetCoordinatorStatus, lambda _peer, _query, answer: answer(self.status()))
 
     def start(self) -> None:
         """Start reporting, and resume the traces that are still active."""
@@ -122,6 +121,7 @@ class MonitoringService:
         strategies = self._context.config.strategies
         return {"": strategies.default.value} | {name: one.value for name, one in strategies.by_name.items()}
 
-    def _answer_status(self, _peer: Peer, _query: GetCoordinatorStatus, answer: Answer) -> None:
+    def status(self) -> CoordinatorStatus:
+        """What remote edges learn about the router."""
         failure = router_failure(self._probing)
-        answer(CoordinatorStatus(self._context.node, failure.reason if failure else None))
+        return CoordinatorStatus(self._context.node, failure.reason if failure else None)

@@ -1,10 +1,12 @@
-"""What a remote edge knows of the router. It sends no periodic probes, so it asks its coordinator."""
+"""What a remote edge knows of the router. It sends no periodic probes, so its coordinator tells it."""
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
 
+from contracts.link.leases import LeaseRenewed
 from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
 from contracts.link.port import Link
 from contracts.link.publishing import AwaitRouter, RouterAnswered
@@ -15,11 +17,12 @@ from telemetry.health import Failure
 from telemetry.node.event_loop import Periodic
 
 INTERVAL = 10.0  # seconds; a query and its answer take about 600 bytes with Kafka's framing
+_FRESH_SECONDS = 1.5 * INTERVAL  # a lease is renewed at least once in each interval
 UNANSWERED_SECONDS = 30.0  # longer than a coordinator's failover
 
 
 class RemoteStatus:
-    """Polls with at most one query outstanding, and announces ROUTED."""
+    """Takes the status from the lease's renewals, or else polls with one query at a time. Announces ROUTED."""
 
     def __init__(
         self, node: str, link: Link, kafka: RoundTrip, clock: Callable[[], float] = time.monotonic
@@ -29,11 +32,13 @@ class RemoteStatus:
         self._node, self._link, self._kafka, self._clock = node, link, kafka, clock
         self._failure: Failure | None = Failure("the router has not answered a probe yet")
         self._asked_at: float | None = None
+        self._renewed_at = -math.inf
         self._polling = Periodic(INTERVAL, self._ask)
 
     def start(self) -> None:
         """Start polling."""
         self._polling.start()
+        self._link.listen(LeaseRenewed, self._renewed)
         self._link.ask(AwaitRouter(), self._routed)
 
     def stop(self) -> None:
@@ -49,12 +54,22 @@ class RemoteStatus:
         return self._failure
 
     def _ask(self) -> None:
-        if self._asked_at is None:
+        is_fresh = self._clock() - self._renewed_at < _FRESH_SECONDS
+        if self._asked_at is None and not is_fresh:
             self._asked_at = self._clock()
             self._link.ask(GetCoordinatorStatus(), self._answered)
 
     def _answered(self, status: CoordinatorStatus) -> None:
-        self._asked_at, self.coordinator = None, status.node
+        self._asked_at = None
+        self._take(status)
+
+    def _renewed(self, renewal: LeaseRenewed) -> None:
+        if renewal.status is not None:
+            self._renewed_at = self._clock()
+            self._take(renewal.status)
+
+    def _take(self, status: CoordinatorStatus) -> None:
+        self.coordinator = status.node
         self._failure = None if status.router_failure is None else Failure(status.router_failure)
 
     def _routed(self, _: RouterAnswered) -> None:

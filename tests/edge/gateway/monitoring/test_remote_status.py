@@ -2,6 +2,7 @@
 
 import asyncio
 
+from contracts.link.leases import LeaseRenewed
 from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
 from contracts.link.publishing import AwaitRouter, RouterAnswered
 from coordinator.services import Services
@@ -37,3 +38,23 @@ async def test_the_router_check_follows_the_coordinator(monkeypatch, capsys):
     await asyncio.sleep(0)
     assert status.router_failure() is None
     assert "ROUTED" in capsys.readouterr().out
+
+
+async def test_it_asks_only_while_no_renewal_of_the_lease_brings_the_status(monkeypatch):
+    monkeypatch.setattr(remote_status, "INTERVAL", 0.001)
+    now, link = 0.0, FakeLink(is_remote=True)
+    status = remote_status.RemoteStatus("edge1", link, RoundTrip(10), lambda: now)
+    status.start()
+    _, answered = link.unanswered[0]
+    answered(CoordinatorStatus("co1"))
+    link.unanswered.clear()
+
+    link.emit(LeaseRenewed(CoordinatorStatus("co2", "down")))
+    await asyncio.sleep(0.01)
+    assert (status.coordinator, status.router_failure().reason, link.unanswered) == ("co2", "down", [])
+
+    now = 20.0
+    link.emit(LeaseRenewed())  # from an older coordinator
+    await asyncio.sleep(0.01)
+    status.stop()
+    assert [type(query) for query, _ in link.unanswered] == [GetCoordinatorStatus]
