@@ -29,14 +29,14 @@ HEAP_MIB = 384
 """Keeps the whole stack under 2 GiB. Kafka holds records in the page cache but per-topic state on the heap, so
 thousands of APPLICATION topics need more.
 """
-_JAVA = (
+_LARGE_HEAP_MIB = 1_024
+"""From here on, a heap is collected as Kafka's own scripts do it. A serial collection takes a second for 500 MiB."""
+_JAVA = ("-Xss512k", "-XX:MaxMetaspaceSize=128m", "-XX:ReservedCodeCacheSize=64m")
+_SMALL_HEAP = (
     "-Xms64m",
     "-Xmn32m",  # the JVM fills whatever young generation it gets
     *LEAN_MEMORY,
     "-XX:+UseSerialGC",
-    "-Xss512k",
-    "-XX:MaxMetaspaceSize=128m",
-    "-XX:ReservedCodeCacheSize=64m",
 )
 
 _PROPERTIES = """\
@@ -153,7 +153,8 @@ class KafkaBroker:
 
 def broker_command(properties: Path, heap_mib: int, *java_options: str) -> list[str]:
     """The command that runs a broker from the cached jars."""
-    options = (f"-Xmx{heap_mib}m", *_JAVA, *use_archive("kafka", broker_jars()), *java_options)
+    collector = _SMALL_HEAP if heap_mib < _LARGE_HEAP_MIB else (f"-Xms{heap_mib}m", "-XX:+UseG1GC")
+    options = (f"-Xmx{heap_mib}m", *_JAVA, *collector, *use_archive("kafka", broker_jars()), *java_options)
     return [*java_command(*options), "kafka.Kafka", str(properties)]
 
 
