@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
@@ -21,13 +22,15 @@ from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
 from admin.cluster.routers import RouterInstance
 from admin.formatting import counted, listed, node_kind, size
-from contracts.state_record import COMBINED, COORDINATOR
+from contracts.state_record import COMBINED, COORDINATOR, EDGE
 
 _BARS = " ▁▂▃▄▅▆▇█"
 _HISTORY = 60
 """Samples shown in the sparklines."""
 _MOST_DROPPED = 5
 """Clients and share groups shown; the JSON has all."""
+_MOST_NODES = 30
+"""Rows shown. More would push the warnings off the screen, and thousands take seconds to render."""
 _STYLES = {
     "living": "green",
     "running": "green",
@@ -67,15 +70,17 @@ class Page:
             return Text("")
         overview, nodes, router = self._latest
         versions = _versions(nodes, overview.routers)
+        shown = _most_notable(nodes)
         parts: list[RenderableType] = [
             _title(overview, versions),
             Text(""),
             self._numbers(overview, router, width),
-            _nodes(nodes, width),
+            _nodes(shown, width),
+            *_omitted(len(nodes) - len(shown)),
             *map(_drops, overview.drops),
             *map(_most_dropped, overview.most_dropped[:_MOST_DROPPED]),
-            *_connects(nodes),
-            *_spools(nodes),
+            *_connects(shown),
+            *_spools(shown),
             *map(_integration, overview.integrations),
             *_last_failures(overview, router),
         ]
@@ -166,6 +171,22 @@ def _title(overview: Overview, versions: Iterable[str]) -> Text:
     product.stylize("bold")
     title = Text.assemble(product, "  ", plain(running or "0 gateways"), f"  {at:%Y-%m-%d %H:%M:%SZ}  ")
     return title + (Text("needs attention", _BAD) if overview.warnings else Text("healthy", "green"))
+
+
+def _most_notable(nodes: Sequence[Node]) -> list[Node]:
+    """In their order. Coordinators are chosen first, then nodes in trouble, then the busiest."""
+
+    def rank(node: Node) -> tuple[bool, bool, float, int]:
+        is_well = node.state in ("living", "stopped") and not node.failing
+        traffic = node.messages.in_per_s + node.messages.out_per_s
+        return node.role == EDGE, is_well, -traffic, -node.connections
+
+    chosen = {node.node for node in heapq.nsmallest(_MOST_NODES, nodes, key=rank)}
+    return [node for node in nodes if node.node in chosen]
+
+
+def _omitted(count: int) -> list[Text]:
+    return [Text(f"and {counted(count, 'more node')}; --json lists all\n")] if count else []
 
 
 def _nodes(nodes: Sequence[Node], width: int) -> Table:

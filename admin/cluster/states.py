@@ -23,7 +23,8 @@ from contracts.state_record import (
     unresponsive_after,
 )
 from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
-from kafkaio.batches import Batch, last_per_key
+from kafkaio.batches import Batch, last_per_key, offset_of
+from kafkaio.offsets import Offsets
 from kafkaio.reader import LogReader
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.timeouts import START_SECONDS, round_trip
@@ -32,6 +33,7 @@ ALIVE, UNRESPONSIVE, STOPPED = "living", "silent", "stopped"
 """The values are part of the HTTP API."""
 GONE = "Kafka is unreachable: check the address and that it is running"
 """The value of `trouble` while all brokers are down."""
+_END_QUERY_SECONDS = 2.0
 
 
 @dataclass(frozen=True)
@@ -173,6 +175,8 @@ class StateReader(States):
         self._writer = Writer(kafka)
         self._topic = topic
         self._loaded = threading.Event()
+        self._offsets = Offsets(kafka, committed=False, timeout=_END_QUERY_SECONDS)
+        self._first_end: int | None = None
         self._began_at, self._round_trip = time.monotonic(), round_trip(kafka)
         self._reader = LogReader(
             kafka, "states", self._take, with_ends=True, overrides={"error_cb": self._failed}
@@ -212,8 +216,19 @@ class StateReader(States):
         for record in last_per_key([batch.records]):
             self.view.take(record.key(), record.value(), is_new=self.is_caught_up)
         self.trouble = None if batch.records or batch.ends else self._explain(batch.errors[-1])
-        if batch.ends:
+        if not self.is_caught_up and (batch.ends or self._has_reached_first_end(batch)):
             self._loaded.set()
+
+    def _has_reached_first_end(self, batch: Batch) -> bool:
+        """The consumer reports the end only after an empty fetch, and thousands of edges leave no pause for one."""
+        if not batch.records:
+            return False
+        if self._first_end is None:
+            try:
+                self._first_end = self._offsets.ends(self._topic, 1)[0]
+            except KafkaException:
+                return False  # the next batch asks again
+        return offset_of(batch.records[-1]) + 1 >= self._first_end
 
     def _explain(self, error: KafkaError) -> str:
         if error.code() in (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC):

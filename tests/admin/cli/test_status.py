@@ -143,6 +143,21 @@ def test_roles_are_shown(width):
     assert max(map(len, lines)) <= width
 
 
+def test_of_many_nodes_the_coordinators_the_failing_and_the_busiest_are_shown():
+    fakes = whole()
+    fakes.states.say(*(replace(EDGE, node=f"site{number}") for number in range(2_000)))
+    failing = (FailingCheck("spool", "it is full", 0),)
+    busy = replace(EDGE.messages, in_per_s=1e6)
+    fakes.states.say(
+        replace(EDGE, node="site998", failing=failing), replace(EDGE, node="site999", messages=busy)
+    )
+    lines = shown(fakes, 120)
+    first_words = {line.split()[0] for line in lines if line.strip()}
+    assert {"gw1", "gw2", "site998", "site999"} <= first_words
+    assert "and 1,972 more nodes; --json lists all" in lines
+    assert sum(line.startswith("spool ") for line in lines) == 28
+
+
 def test_numbers_are_short() -> None:
     assert [number(one) for one in (0, 0.25, 9.5, 10, 950.4, 9_999, 12_345, 1_234_567)] == [
         "0", "0.2", "9.5", "10", "950", "9999", "12.3 k", "1.23 M",

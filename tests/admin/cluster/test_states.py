@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from unittest.mock import Mock
+
+from confluent_kafka import Message
 
 from admin.api.metrics import EdgeLinks
+from admin.cluster import states
 from admin.cluster.overview import overview
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from contracts import state_record
 from contracts.session_census import Census
 from contracts.state_record import Authentication, Latency, RouterSeen, unresponsive_after
+from kafkaio.batches import Batch
 from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, FakeParts
 
 
@@ -187,3 +192,16 @@ def test_an_edges_link_is_down_when_it_falls_silent() -> None:
     states.say(replace(EDGE, node="edge2", at_ms=round(1000 * states.clock.now)))
     [family] = EdgeLinks(states.view).collect()
     assert {one.labels["edge"]: one.value for one in family.samples} == {"edge1": 0, "edge2": 1}
+
+
+def test_the_load_ends_although_many_nodes_write_without_a_pause(monkeypatch):
+    """Librdkafka reports a partition's end only after a fetch that finds nothing."""
+    monkeypatch.setattr(states, "LogReader", reader := Mock())
+    monkeypatch.setattr(states, "Offsets", lambda *_, **__: Mock(ends=lambda *_: {0: 3}))
+    loading = states.StateReader("unused", "states")
+    _, _, take = reader.call_args.args
+    caught_up = []
+    for offset in range(4):
+        take(Batch([Message(topic="states", partition=0, offset=offset, key=b"k")]))
+        caught_up.append(loading.is_caught_up)
+    assert caught_up == [False, False, True, True]
