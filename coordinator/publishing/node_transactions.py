@@ -1,4 +1,4 @@
-"""A gateway's transactions under its node's transactional id, and its recovery when one fails.
+"""A gateway's or coordinator's transactions under its node's transactional id, and its recovery when one fails.
 
 An owner requests a lost node's disconnects and then fences the id. The node initializes the id and then reads those
 requests. So every producer is either fenced, or knows the connections for which it must not write (I5, I8).

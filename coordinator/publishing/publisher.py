@@ -186,9 +186,8 @@ class Publisher:
 
     def _commit(self, prepared: Prepared) -> None:
         connection_id = prepared.message.connection_id
-        if (
-            not connection_id
-        ):  # The node's own `$SYS` events need no order with its values, so they do not follow.
+        # The node's own `$SYS` events need no order with its values, so they do not follow.
+        if not connection_id:
             self._fenced.write(connection_id, prepared, prepared.message.settle)
             return
         self._committing[connection_id] = self._committing.get(connection_id, 0) + 1

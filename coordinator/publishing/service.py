@@ -57,7 +57,7 @@ class PublishingService:
         self.fenced = FencedWriter(
             lambda is_stopping: NodeTransactions(context, self.batch_publisher(is_stopping), is_stopping)
         )
-        """For the edge in this process."""
+        """For the edge in this process, and for the node's own retained `$SYS` values."""
         self._publisher = Publisher(
             context,
             partial(
@@ -131,9 +131,8 @@ class PublishingService:
         Call `probing.start` once the node serves: the first answer announces ROUTED.
         """
         context, topics = self._context, self._context.topics
-        if context.has_edge:
-            self.fenced.start()
-        else:
+        self.fenced.start()
+        if not context.has_edge:
             downlink = topics.downlink(context.node)
             self._followed.append(downlink)
             context.reader.follow(downlink, first_ends(context.kafka, downlink, 1), self._read_answers)

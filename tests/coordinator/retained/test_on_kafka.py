@@ -74,7 +74,7 @@ class Node:
     async def append(self, *records: RetainedRecord) -> None:
         for record in records:
             done = asyncio.get_running_loop().create_future()
-            self.service.writer.append_again(record, done.set_result)
+            self.service._writer.append_again(record, done.set_result)
             assert await asyncio.wait_for(done, TIMEOUT) is None
         await self.caught_up()
 
