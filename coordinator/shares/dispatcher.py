@@ -140,6 +140,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         self._find_due(batch.states.values())
         for read, found in self._reads.take_results() if self._reads else ():
             read.queue.take(read, found)
+        self._read_parked(batch.states.values())  # The next reads need not wait for this batch's transaction.
         if batch.records or any(map(_can_unpark, batch.states.values())):
             self._dispatch(batch)
         self._read_parked(batch.states.values())
