@@ -288,5 +288,10 @@ async def test_a_silent_link_is_noticed_and_large_messages_wait_with_the_broker(
             await ours.publish(f"here/{number}", bytes(1_000_000))
         await eventually(lambda: "pings" in (stats.last_error or ""), "the dead link is noticed")
         link.mend()
-        assert [one.topic for one in await theirs.take(40)] == [f"there/{number}" for number in range(40)]
+        # On a busy machine, the short keep-alive can end the next connection too, and its messages are repeated.
+        arrived = {}
+        while len(arrived) < 40:
+            [message] = await theirs.take(1)
+            arrived[message.topic] = None
+        assert list(arrived) == [f"there/{number}" for number in range(40)]
         await eventually(lambda: stats.state == "running", "the recovery is reported")

@@ -8,6 +8,7 @@ import pytest
 from contracts import session_event, subscription_record
 from contracts.link.application_shares import PrepareShare, SharePrepared, ShareRejection
 from contracts.link.port import Result
+from contracts.link.publishing import GetPublishEnds, PublishEnds
 from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway.matching.local import LocalSubscriptions
@@ -65,6 +66,7 @@ class FakeGateway:
         services = self.coordinator.services
         SubscriptionRequests(services, None, self.state, lambda callback: callback())
         services.on_query(PrepareShare, self.prepare)
+        services.on_query(GetPublishEnds, lambda _, __, answer: answer(PublishEnds((0,))))
         link = FakeLink(services)
         link.append = self.append
         retained = RetainedDelivery(link, self.local, Counters(), list, self.deduplication.published)
