@@ -46,11 +46,6 @@ def _is_overtaken_through_an_offline_edge(scenario, run, violation):
     return spooled_by is not None and spooled_by not in older.sent_through
 
 
-def _is_unanswered_during_a_growth(scenario, _run, violation):
-    is_unanswered = violation.guarantee == Guarantee.ACKNOWLEDGEMENTS and "had no answer" in violation.text
-    return is_unanswered and "grow" in scenario.faults
-
-
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
@@ -71,11 +66,6 @@ KNOWN_FAULTS = {
         "While no coordinator runs, a publisher that moves to a spooling edge overtakes its earlier messages.",
         (),  # It is rare. Seed 5341 finds it at commit bad647dd.
         _is_overtaken_through_an_offline_edge,
-    ),
-    "puback-behind-qos-2": KnownFault(
-        "While no coordinator runs, an edge closes after a bad packet without the PUBACKs behind a waiting PUBREC.",
-        (20098,),
-        _is_unanswered_during_a_growth,
     ),
 }
 

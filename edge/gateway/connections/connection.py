@@ -58,7 +58,7 @@ _PACKET_COST = 8  # what any other waiting packet counts towards that
 _WHOLE_BYTES = SHARED_BYTES // 4  # if all frames are smaller, each is a whole packet
 _LAST_WRITE_BYTES = 128 << 10  # a closing transport gets no more at once, because it copies shared payloads
 _UNREAD_ANSWER_BYTES = 65_536  # reading pauses above this, because each packet would add to them (I10)
-_ANSWER_TIMEOUT = 10.0  # seconds that an ended connection stays open for the answers to its publishes
+_ANSWER_RECHECK = 1.0  # seconds between checks whether an ended connection can still get its answers
 _CLOSE_TIMEOUT = 5.0  # seconds for a client to read the last output and close its side
 
 
@@ -380,20 +380,14 @@ class Connection(ClientState, asyncio.Protocol):
             self._close(transport)  # once: asyncio's TLS transport fails on a second close
 
     def _await_answers(self) -> None:
-        """A fenced connection's publishes get no answer."""
-        if not self.unconfirmed or self.is_fenced or self._transport is None:
-            self._stop_answering()
-        elif self._answer_timer is None:
-            self._answer_timer = self._loop.call_later(_ANSWER_TIMEOUT, self._answers_overdue)
-
-    def _stop_answering(self) -> None:
-        self.core.stop_answering()
+        """Keep the socket open for as long as the publishes take. A fenced connection's get no answer."""
         if self._answer_timer is not None:
             self._answer_timer.cancel()
-
-    def _answers_overdue(self) -> None:
-        self._stop_answering()
-        self.changed()
+        is_owed_answers = self.unconfirmed and self.held_bytes and not self.is_fenced
+        if is_owed_answers and self._transport is not None:
+            self._answer_timer = self._loop.call_later(_ANSWER_RECHECK, self.changed)
+        else:
+            self.core.stop_answering()
 
     def continue_deliveries(self) -> None:
         """Send the messages that have waited for the in-flight window or a rate limit."""

@@ -16,6 +16,7 @@ from tests.live.device import device
 from tests.live.failures.conftest import SECONDS_TO_COME_BACK
 from tests.live.failures.scenarios.traffic import numbers
 from tests.live.peers import Peer, within
+from tests.live.raw import raw_connection
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
@@ -89,6 +90,18 @@ async def test_publishes_subscribes_and_connects_wait_while_kafka_is_stalled(
         assert numbers(came, f"{topic}/{qos}") == list(range(100))
     await publisher.publish(f"{topic}/late", "hello")
     assert await late.payloads(1, SECONDS_TO_COME_BACK) == ["hello"]
+
+
+@pytest.mark.usefixtures("disturbs_kafka")
+async def test_a_publish_before_a_bad_packet_is_answered_however_long_that_takes(stack, connect, gw1, topic):
+    bystander = await connect(gw1)
+    async with raw_connection(gw1, 4) as raw:
+        stack.pause("kafka")
+        raw.send(Publish(topic, b"good", qos=1, packet_id=1))
+        raw.send(b"\x00\x00")
+        await ping_for_a_while(bystander, seconds=25.0)
+        stack.resume("kafka")
+        assert await raw.until_end() == bytes.fromhex("40020001")
 
 
 async def ping_for_a_while(*peers: Peer, seconds: float = 8.0) -> None:
