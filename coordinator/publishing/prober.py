@@ -25,6 +25,7 @@ log = logging.getLogger(__name__)
 _IDLE = 10  # intervals between probes while there is no route to prune
 _UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
 _SILENT_SECONDS = 2.0  # then no message waits for the router to load its routes
+_SPARED_SECONDS = 10.0  # after a silence; enough for a query to start again
 _PROBE_ROUND_TRIPS = 8  # two appends and two fetches, each of which may wait behind another
 _WARN_SECONDS = 60.0  # between warnings while it stays down
 
@@ -57,6 +58,7 @@ class Prober:
         self._sequence = 0
         self._last_offsets: dict[int, int] = {}
         self._skipped = 0
+        self._spared_until = 0.0
         self._log_throttle = LogThrottle(_WARN_SECONDS)
         self._latency_listeners: list[Callable[[float], None]] = []
 
@@ -76,7 +78,10 @@ class Prober:
 
     def answered(self, answer: ProbeAnswer) -> None:
         """Take a probe's answer from this node's downlink."""
-        if not self._view.answered(answer, self._loop.time()):
+        now = self._loop.time()
+        if self._is_router_silent(now):
+            self._spared_until = now + _SPARED_SECONDS
+        if not self._view.answered(answer, now):
             return
         if self._view.latency is not None:
             for listener in self._latency_listeners:
@@ -111,9 +116,16 @@ class Prober:
 
         A fence makes the router load all routes before it routes these messages. It stops a running query, which
         delays every client. But a silent router delivers nothing anyway, and each new query passes the fence.
+
+        A router that has only just returned is spared. The last fence may make it start once more, and a new fence
+        during that silence would stop it again, and so on for as long as subscriptions arrive.
         """
-        if self._view.silence(self._loop.time()) >= self._kafka.limit(_SILENT_SECONDS, _PROBE_ROUND_TRIPS):
+        now = self._loop.time()
+        if self._is_router_silent(now) and now >= self._spared_until:
             self.pruner.request([sys.maxsize for _ in self._view.tables])
+
+    def _is_router_silent(self, now: float) -> bool:
+        return self._view.silence(now) >= self._kafka.limit(_SILENT_SECONDS, _PROBE_ROUND_TRIPS)
 
     def _tick(self) -> None:
         self._timer = self._loop.call_later(self._interval, self._tick)

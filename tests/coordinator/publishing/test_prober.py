@@ -62,3 +62,19 @@ def test_only_a_silent_router_is_fenced_for_a_publish_that_waits(cause, monkeypa
         assert len(routes) == 50_000
         written(None, None)
     assert routes.fits("fleet", 1, MIN_ROUTES_ROOM) == is_down
+
+
+def test_a_router_that_has_just_returned_is_not_fenced_while_it_starts_again(monkeypatch):
+    loop, appender, routes = Mock(), Mock(pending=0), PendingRoutes()
+    monkeypatch.setattr("asyncio.get_running_loop", lambda: loop)
+    for offset in range(50_000):
+        routes.add(0, offset, "fleet", f"{offset:036}", DEVICE)
+    prober = Prober("all", 2, "gw1", appender, routes, RouterView(2, 1), 1, Mock(), RoundTrip(10))
+    loop.time.return_value = 0
+    prober.start()
+    loop.time.return_value = 60
+    prober.answered(ProbeAnswer(1, 0, 0, 0, 0, 1))  # one of the two parts
+    for second, fences in ((65, 0), (71, 2)):
+        loop.time.return_value = second
+        assert not routes.fits("fleet", 1, MIN_ROUTES_ROOM)
+        assert appender.enqueue.call_count == fences
