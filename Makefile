@@ -13,7 +13,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts simulate docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts simulate costs docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -68,6 +68,9 @@ test-hosts: $(INSTALLED) $(JARS) ## Run the deployment files on several test hos
 
 simulate: $(INSTALLED)-test ## Run the whole cluster in one process, under seeded faults
 	@$(BIN)/python -m tests.simulation $(SIMULATE_ARGS)
+
+costs: $(INSTALLED)-test ## Count the calls, Kafka records and requests that each operation costs
+	@$(BIN)/python -m tests.simulation.costs $(COSTS_ARGS)
 
 docs: $(INSTALLED) ## Regenerate the references
 	$(BIN)/python -m tools.reference

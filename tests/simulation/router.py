@@ -67,7 +67,7 @@ class Router:
     """The driver. Several may run at once, as during a takeover."""
 
     def __init__(self, kafka, rollover_seconds):
-        self._kafka, self._topics, self._rollover_seconds = kafka, KafkaTopics(), rollover_seconds
+        self._kafka, self._topics, self.rollover_seconds = kafka, KafkaTopics(), rollover_seconds
         self._offsets, self._ranges = Offsets(kafka, committed=False), RangeReader(kafka)
         self._format = FormatWatch(kafka, self._topics)
         self._subscriptions, self._read_to = {}, {}
@@ -79,7 +79,7 @@ class Router:
             with suppress(KafkaException):
                 self._current = self._start(self._stored_position())
                 ready()
-                while not self._current.ended.wait(self._rollover_seconds):
+                while not self._current.ended.wait(self.rollover_seconds):
                     with suppress(KafkaException):
                         self._roll_over()
             time.sleep(1.0)

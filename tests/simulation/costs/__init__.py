@@ -1,0 +1,1 @@
+"""Counts what each operation costs on the simulation. Unlike timings, the counts do not vary between runs."""
