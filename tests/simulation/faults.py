@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import signal
 from collections.abc import Callable
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
 from bench.chaos.context import until
 from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
 from coordinator.fencing import node_transactional_id
+from edge.client import Client, ConnectionLostError
+from edge.mqtt.packets import Connect, Subscription
+from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation import retention, store
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
 from tests.simulation.growing import try_to_grow
@@ -401,3 +404,25 @@ async def skewed_clocks(stage, random):
         most = random.choice((2.0, 86_400.0)) if name in stage.cluster.edges else 0.1
         component.clock_offset = component.process.clock_offset = random.uniform(-most, most)
         stage.context.timeline.record(f"{name}'s clock is set by {component.clock_offset:+.2f} s")
+
+
+@background
+async def presence_watchers(stage, random):
+    """With `full_headers`, their routes do not fit, so that owners store presence messages and publish them later."""
+    context = stage.context
+    nodes = [node for node in context.history.nodes.values() if not node.spools]
+
+    async def watch(name, node):
+        with suppress(ConnectionLostError, OSError):
+            client = await Client.connect(node.host, node.port, Connect(name, keep_alive=0))
+            try:
+                await client.subscribe(Subscription(PRESENCE, 0))
+                await client.disconnect()
+            finally:
+                client.drop()
+
+    while context.options.presence and not context.draining.is_set():
+        await asyncio.sleep(random.uniform(1.0, 6.0))
+        await asyncio.gather(*(watch(f"watcher-{node.port}", node) for node in nodes))
+        # Presence waits for as long as new subscribers outrun the router (docs/presence.md), so let it load these.
+        await asyncio.sleep(10.0)
