@@ -7,7 +7,6 @@ read, so that it cannot crash a later writer.
 from __future__ import annotations
 
 import json
-from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -20,9 +19,10 @@ def load(value: bytes) -> Any:
         ValueError: It is not JSON in UTF-8, or it contains a lone surrogate.
         RecursionError: It is nested too deeply.
     """
-    with suppress(msgspec.DecodeError):  # it is faster, but stricter: it knows neither NaN nor Infinity
+    try:
         return msgspec.json.decode(value)
-    found = json.loads(value.decode())
+    except msgspec.DecodeError:  # it is faster, but stricter: it knows neither NaN nor Infinity
+        found = json.loads(value.decode())
     if b"\\u" in value:
         json.dumps(found, ensure_ascii=False).encode()  # raises UnicodeEncodeError, a ValueError
     return found

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from itertools import zip_longest
 from json.encoder import encode_basestring
+from operator import itemgetter
 
 from contracts import json_text
 from contracts.persisted_record import clients_of
@@ -25,10 +26,13 @@ RETAIN_HEADERS = ((h.RETAIN, b"0"), (h.RETAIN, b"1"))
 
 ROUTES_VERSION = "routes-version"
 """On QoS 1 and 2 messages, while any persistent session subscribes at QoS 0 (ADR 18)."""
+SUBSCRIPTIONS_READ = "subscriptions-read"
+"""On retained messages; see `contracts.retained_record`."""
 _PLAIN_HEADERS = frozenset(
-    (h.CLIENT_ID, h.NODE, h.PROTOCOL, ROUTES_VERSION, h.QOS, h.RETAIN, h.MEMBER, *ROUTED_HEADERS)
+    (*ROUTED_HEADERS, ROUTES_VERSION, SUBSCRIPTIONS_READ, h.MEMBER, h.PACKET_ID, h.WILL)
 )
-"""A record with only these headers has neither properties nor routes."""
+"""Those that the broker adds on a message's way. They carry neither properties nor routes."""
+_name_of = itemgetter(0)
 _UINT32 = 0xFFFF_FFFF
 
 
@@ -171,17 +175,15 @@ def decode(
     Raises:
         RecordError: The key is not a topic in UTF-8, or a header is invalid.
     """
-    match headers:  # most routed records, in half the time
+    match headers:  # a client's message without properties, in half the time
         case [
             ("client-id", client_id),
             ("node", node),
             ("protocol", level),
             ("qos", wanted),
             ("retain", retain),
-            ("topic", _),
-            ("id", _),
-            ("filter", _),
-        ] if key and client_id and node:
+            *added,
+        ] if key and client_id and node and _PLAIN_HEADERS.issuperset(map(_name_of, added)):
             qos, protocol = _levels(wanted, level)
             try:
                 return PublishRecord(
@@ -197,7 +199,7 @@ def decode(
                 pass  # the general path names the header
     fields = dict(reversed(headers or ()))  # the first occurrence wins
     qos, protocol = _levels(fields.get(h.QOS), fields.get(h.PROTOCOL, b"5"))
-    record = PublishRecord(
+    return PublishRecord(
         h.text("(key)", key),
         value or b"",
         h.text(h.CLIENT_ID, fields.get(h.CLIENT_ID)),
@@ -205,11 +207,9 @@ def decode(
         qos,
         fields.get(h.RETAIN) == b"1",
         protocol,
+        _properties(fields, headers or ()),
+        decode_routes(fields.get(h.ROUTES)),
     )
-    if not _PLAIN_HEADERS.issuperset(fields):
-        record.properties = _properties(fields, headers or ())
-        record.routes = decode_routes(fields.get(h.ROUTES))
-    return record
 
 
 @lru_cache

@@ -17,7 +17,7 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.topics import validate_topic
 
-SUBSCRIPTIONS_READ = "subscriptions-read"
+SUBSCRIPTIONS_READ = publish_record.SUBSCRIPTIONS_READ
 """Header: the publishing node's offsets in the subscription log at the time of the publish. A subscription at or after
 them may miss the live message.
 """

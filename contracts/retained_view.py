@@ -170,7 +170,7 @@ class RetainedView:
             published_at = min(message.properties.published_at_ms or now_ms, now_ms)
             expires_at = published_at + expiry * 1_000
             sequence = self._sequence = self._sequence + 1
-        self._forget(record.topic)
+        self._forget(message.topic)
         if record.subscriptions_read != self._last_read:  # consecutive records share one tuple
             self._last_read = record.subscriptions_read
         held = Retained(
@@ -180,10 +180,10 @@ class RetainedView:
         )  # fmt: skip
         self.charged_messages += held.size > 0
         self.charged_bytes += held.size
-        self._index.put(record.topic, held)
+        self._index.put(message.topic, held)
         if expires_at is not None:
             self._expiring += 1
-            entry = expires_at, record.topic, sequence
+            entry = expires_at, message.topic, sequence
             push_deadline(self._expiries, entry, self._expiring, self._is_current)
 
     def _delete(self, deletion: RetainedRecord) -> None:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import is_dataclass
+from dataclasses import fields, is_dataclass
+from functools import cache
 from typing import Any, TypeVar
 
 import msgspec
@@ -39,10 +40,15 @@ def as_fields(value: Any, *, with_defaults: bool = False) -> dict[str, Any]:
     """A dataclass's JSON fields, except those that are `IN_HEADERS`."""
     return {
         name: given if type(given) in _SCALARS else _plain(given, with_defaults)
-        for name, field in value.__dataclass_fields__.items()
-        if ((given := getattr(value, name)) != field.default or with_defaults)
-        and "in_headers" not in field.metadata
+        for name, default in _defaults_of(type(value))
+        if (given := getattr(value, name)) != default or with_defaults
     }
+
+
+@cache
+def _defaults_of(kind: Any) -> list[tuple[str, Any]]:
+    """The name and the default of each JSON field."""
+    return [(field.name, field.default) for field in fields(kind) if "in_headers" not in field.metadata]
 
 
 def _plain(value: Any, with_defaults: bool) -> Any:

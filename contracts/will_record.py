@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import chain
 
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -36,9 +37,7 @@ class Will:
     @property
     def size(self) -> int:
         """Its approximate size in a record, in bytes."""
-        return (
-            len(self.topic) + len(self.payload) + sum(len(name) + len(value) for name, value in self.headers)
-        )
+        return len(self.topic) + len(self.payload) + sum(map(len, chain.from_iterable(self.headers)))
 
     def published(self, connection: str, now_ms: int) -> h.Headers:
         """The headers of its publish record. The message expiry starts now (§3.1.3.2.4)."""

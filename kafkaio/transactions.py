@@ -38,7 +38,9 @@ _ABORT = 2.0  # seconds; if this is too short, the next producer with the same i
 class RecordWriter:
     """Writes one batch with any producer, from a thread that may block. Its records share a timestamp."""
 
-    def __init__(self, producer: Producer, kafka: Kafka) -> None:
+    def __init__(self, producer: Producer, kafka: Kafka, *, drops_oversize: bool = True) -> None:
+        """Unless it `drops_oversize` records, Kafka rejects them, and their delivery reports say so."""
+        self._drops_oversize = drops_oversize
         self._producer, self._kafka, self._at_ms = producer, kafka, epoch_ms()
         self.patience = round_trip(kafka).patience()
         """Seconds for each step that waits for replication."""
@@ -59,7 +61,7 @@ class RecordWriter:
     ) -> None:
         """Add a record. An oversize record is logged and dropped, because it would fail every retry (I10)."""
         headers = list(headers)
-        size = record_bytes(key, value, headers)
+        size = record_bytes(key, value, headers) if self._drops_oversize else 0
         if size > MAX_ROUTED_RECORD_BYTES and size > min(
             LARGEST_RECORD_BYTES, record_limit(self._kafka, topic)
         ):

@@ -65,8 +65,9 @@ class FencedWriter:
 
     def write(self, connection_id: str, item: Prepared | Record, done: Done) -> None:
         """Queue a write. The caller bounds how many are pending."""
+        if not self._queue:
+            self._has_work.set()
         self._queue.append(_Write(connection_id, item, done))
-        self._has_work.set()
 
     async def _run(self) -> None:
         await self._recover()
@@ -84,12 +85,10 @@ class FencedWriter:
 
     def _next_batch(self) -> list[_Write]:
         batch: list[_Write] = []
-        size = 0
+        size, superseded = 0, self.superseded
         while self._queue and len(batch) < _BATCH and size < _BATCH_BYTES:
             connection_id, item, done = write = self._queue.popleft()
-            if connection_id in self.superseded or (
-                isinstance(item, Prepared) and item.message.is_withdrawn()
-            ):
+            if connection_id in superseded or (isinstance(item, Prepared) and item.message.is_withdrawn()):
                 asyncio.get_running_loop().call_soon(done, FENCED)
             else:
                 batch.append(write)

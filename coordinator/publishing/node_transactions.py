@@ -20,7 +20,7 @@ from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.records import Prepared
 from kafkaio import KafkaError, Message, Producer
 from kafkaio.offsets import Offsets
-from kafkaio.producing import OnDelivery, RecordHeaders, produce_blocking
+from kafkaio.producing import RecordHeaders
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of
 from kafkaio.transactions import TIMEOUT_MS, Transaction, fencing_producer, transaction
@@ -69,23 +69,6 @@ class _Attempt:
                 self.witness = record.topic() or "", *position_of(record)
 
 
-class _Unchecked(Transaction):
-    """Lets Kafka reject an oversize record. If it were dropped, its publisher would be acknowledged."""
-
-    def produce(
-        self,
-        topic: str,
-        value: bytes | None,
-        key: bytes,
-        headers: RecordHeaders = (),
-        partition: int = -1,
-        on_delivery: OnDelivery | None = None,
-    ) -> None:
-        produce_blocking(
-            self._producer, topic, value, key, headers=headers, partition=partition, on_delivery=on_delivery
-        )
-
-
 class NodeTransactions:
     """For one thread. Methods block. Call `recover` first, and after any exception."""
 
@@ -112,7 +95,8 @@ class NodeTransactions:
         attempt = self._in_doubt = _Attempt(self._context, len(batch))
         self._failures += 1
         with transaction(producer, self._context.kafka):
-            opened = _Unchecked(producer, self._context.kafka)
+            # If an oversize message were dropped, its publisher would be acknowledged.
+            opened = Transaction(producer, self._context.kafka, drops_oversize=False)
             self._publisher.write(
                 opened, [one for one in batch if isinstance(one, Prepared)], attempt.delivered
             )

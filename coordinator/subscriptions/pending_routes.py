@@ -85,10 +85,11 @@ class PendingRoutes:
 
     def end(self, client_id: str, filter: str) -> None:
         """Forget the routes to this client alone: its subscription to this filter has ended, or is replaced."""
-        if targets := self._targets.get(filter):
-            for kind, node in ((DEVICE, client_id), (APP, application_suffix(client_id))):
-                if node in targets.get(kind, ()):
-                    self._drop(filter, kind, node)
+        targets = self._targets.get(filter, {})
+        if client_id in targets.get(DEVICE, ()):
+            self._drop(filter, DEVICE, client_id)
+        if APP in targets and (suffix := application_suffix(client_id)) in targets[APP]:
+            self._drop(filter, APP, suffix)
 
     def advance(self, partition: int, position: int) -> None:
         """The subscription log has been applied up to this offset."""

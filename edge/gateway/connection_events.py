@@ -25,10 +25,10 @@ from edge.mqtt.events import (
     SubscribeReceived,
     UnsubscribeReceived,
 )
-from edge.mqtt.properties import content_bytes
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.formats.headers import USER_PROPERTY_BYTES
 from telemetry.stall_watchdog import StallWatchdog
 
 if TYPE_CHECKING:
@@ -131,7 +131,7 @@ class ConnectionEvents:
         """Charge a closed connection to a shared budget, because socket limits no longer bound it."""
         size = _CONNECTION_BYTES + connection.core.backlog_bytes
         if will := connection.will:
-            size += len(will.topic) + len(will.payload) + content_bytes(will.properties)
+            size += will.size + USER_PROPERTY_BYTES * len(will.headers)
         self._draining[connection] = size
         self._drain_budget -= size
         return self._drain_budget >= 0

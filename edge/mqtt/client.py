@@ -87,7 +87,7 @@ class ClientConnection(Connection):
 
     def deadline(self) -> float | None:
         """When to call ``handle_timeout``: the next PINGREQ, or the PINGRESP timeout."""
-        if self._state is not State.CONNECTED or not self._keep_alive:
+        if self.state is not State.CONNECTED or not self._keep_alive:
             return None
         start = self._sent_at if self._pinged_at is None else self._pinged_at
         return start + self._keep_alive
@@ -217,7 +217,7 @@ class ClientConnection(Connection):
         method = self._connect.properties.authentication_method
         if method is None or properties.authentication_method != method:
             raise LocalProtocolError("AUTH needs CONNECT's method")  # [MQTT-4.12.0-7], [MQTT-4.12.1-1]
-        is_reauthentication = reason == ReasonCode.RE_AUTHENTICATE and self._state is State.CONNECTED
+        is_reauthentication = reason == ReasonCode.RE_AUTHENTICATE and self.state is State.CONNECTED
         if reason != ReasonCode.CONTINUE_AUTHENTICATION and not is_reauthentication:
             raise LocalProtocolError("a client must not send AUTH with this reason now")  # [MQTT-4.12.0-3]
         self._send(Auth(reason, properties))
@@ -226,12 +226,12 @@ class ClientConnection(Connection):
         self, reason: int = ReasonCode.NORMAL_DISCONNECTION, properties: Properties = NO_PROPERTIES
     ) -> None:
         """Send DISCONNECT and close the connection."""
-        if self._state is State.CONNECTED:
+        if self.state is State.CONNECTED:
             self._send(Disconnect(reason, properties))
         self._end(reason, will_wanted=False)
 
     def _require_open(self) -> None:
-        if self._state is not State.CONNECTED:
+        if self.state is not State.CONNECTED:
             raise LocalProtocolError("the connection is not open")
 
     _handlers: ClassVar[dict[int, Handler]] = {

@@ -27,6 +27,9 @@ from edge.mqtt.wire import Wire, explained
 
 _PUBACK_HEAD = b"\x40\x02"
 _PUBREC_HEAD = b"\x50\x02"
+_PUBREL_HEAD = b"\x62\x02"
+_PUBCOMP_HEAD = b"\x70\x02"
+"""With a packet identifier, each is a whole packet that reports success, in every version."""
 
 # Cached to avoid enum lookups for each message.
 _CONNECTED = State.CONNECTED
@@ -90,7 +93,7 @@ class Connection(Wire):
     def has_room(self) -> bool:
         """Whether a QoS 1 or 2 message would be sent immediately."""
         outbound = self._outbound
-        return self._state is _CONNECTED and not outbound.queued and outbound.has_room
+        return self.state is _CONNECTED and not outbound.queued and outbound.has_room
 
     @property
     def sends_aliases(self) -> bool:
@@ -106,7 +109,7 @@ class Connection(Wire):
 
     def continue_deliveries(self) -> None:
         """Send queued messages if the gate is open. Then drain as after ``receive_data``."""
-        if self._state is _CONNECTED:
+        if self.state is _CONNECTED:
             self._fill_window()
 
     @property
@@ -137,7 +140,7 @@ class Connection(Wire):
             The outcome. A sent or queued QoS 1 or 2 message ends with ``DeliveryCompleted`` or
             ``DeliveryDropped``, or continues on the session's next connection.
         """
-        if self._state is not _CONNECTED:
+        if self.state is not _CONNECTED:
             return DeliveryOutcome.DROPPED_CLOSED
         if self.may_receive is not None and not self.may_receive(outgoing.topic):
             return DeliveryOutcome.DROPPED_DENIED
@@ -187,7 +190,7 @@ class Connection(Wire):
 
     def can_deliver_as(self, packet_id: int) -> bool:
         """Whether ``deliver_as`` may be called with this packet identifier now."""
-        return self._state is _CONNECTED and self._outbound.can_begin_as(packet_id)
+        return self.state is _CONNECTED and self._outbound.can_begin_as(packet_id)
 
     def deliver_as(
         self,
@@ -223,10 +226,11 @@ class Connection(Wire):
             return DeliveryOutcome.DROPPED_DENIED
         if now is not None:
             self._now = now
-        if outgoing.remaining(self._now) == 0 and not dup:
+        remaining = outgoing.remaining(self._now)
+        if remaining == 0 and not dup:
             return DeliveryOutcome.DROPPED_EXPIRED  # [MQTT-3.3.2-5]
         delivery = Delivery(outgoing, qos, retain, subscription_ids, is_logged=True)
-        head, tail = self._parts_of(delivery)
+        head, tail = self._parts_of(delivery, remaining)
         if len(head) + len(tail) + 2 > self._peer_maximum:
             return DeliveryOutcome.DROPPED_TOO_LARGE  # [MQTT-3.1.2-25]
         self._outbound.begin_as(delivery, packet_id)
@@ -251,9 +255,9 @@ class Connection(Wire):
     def release_delivery(self, packet_id: int) -> None:
         """Send PUBREL once the application has recorded the PUBREC. Does nothing on a closed connection."""
         delivery = self._outbound.get(packet_id)
-        if self._state is _CONNECTED and delivery is not None and not delivery.is_released:
+        if self.state is _CONNECTED and delivery is not None and not delivery.is_released:
             delivery.is_released = True
-            self._send(PubRel(packet_id))
+            self._output.append(_PUBREL_HEAD + packet_id.to_bytes(2, "big"))
 
     def _write_delivery(
         self, delivery: Delivery, head: bytes, tail: bytes | SharedTail, *, dup: bool = False
@@ -304,7 +308,7 @@ class Connection(Wire):
         if delivery.is_released:
             self._send(PubRel(delivery.packet_id))
             return
-        head, tail = self._parts_of(delivery)
+        head, tail = self._parts_of(delivery, delivery.message.remaining(self._now))
         if len(head) + len(tail) + 2 > self._peer_maximum:
             self._outbound.complete(delivery)  # [MQTT-3.1.2-25]
             self._events.append(DeliveryDropped(delivery.message, DeliveryOutcome.DROPPED_TOO_LARGE))
@@ -313,20 +317,21 @@ class Connection(Wire):
 
     def _send_queued(self, delivery: Delivery) -> None:
         message = delivery.message
-        if message.expires_at is not None and message.remaining(self._now) == 0:
+        remaining = message.remaining(self._now)
+        if remaining == 0:
             self._events.append(DeliveryDropped(message, DeliveryOutcome.DROPPED_EXPIRED))  # [MQTT-3.3.2-5]
             return
-        head, tail = self._parts_of(delivery)
+        head, tail = self._parts_of(delivery, remaining)
         if len(head) + len(tail) + 2 > self._peer_maximum:  # The session's next connection may allow less.
             self._events.append(DeliveryDropped(message, DeliveryOutcome.DROPPED_TOO_LARGE))
             return
         self._outbound.begin(delivery)
         self._write_delivery(delivery, head, tail)
 
-    def _parts_of(self, delivery: Delivery) -> Parts:
+    def _parts_of(self, delivery: Delivery, remaining: int | None) -> Parts:
         flags = self._frame_flags | delivery.qos << 1 | delivery.retain
         ids = delivery.subscription_ids if flags & V5_FLAG else ()
-        return delivery.message.shared_parts(flags, ids, delivery.message.remaining(self._now))
+        return delivery.message.shared_parts(flags, ids, remaining)
 
     # Acknowledgements of them -----------------------------------------------------------------------------------------
 
@@ -371,7 +376,8 @@ class Connection(Wire):
         outbound = self._outbound
         outbound.complete(delivery)
         self._events.append(DeliveryCompleted(delivery.packet_id, delivery.message, reason_code))
-        self._fill_window()
+        if outbound.has_unsent:
+            self._fill_window()
 
     def _not_found(self) -> int:
         is_v5 = self._version is ProtocolVersion.V5
@@ -462,7 +468,7 @@ class Connection(Wire):
         # while the peer no longer counts it. Acknowledge the retransmission instead [MQTT-4.4.0-1].
         if known is _QOS_1_RECEIVED and not on_this_connection:
             return
-        if self._state is not _CONNECTED and not self.is_answering:
+        if self.state is not _CONNECTED and not self.is_answering:
             return
         if reason or reason_string is not None or self._peer_maximum < 4:
             answer = PubAck if known is _QOS_1_RECEIVED else PubRec
@@ -494,5 +500,5 @@ class Connection(Wire):
         if self._inbound.get(packet_id) is not Inbound.QOS_2_RELEASED:
             raise LocalProtocolError(f"packet identifier {packet_id} is not awaiting release")
         self._inbound.finish(packet_id)
-        if self._state is _CONNECTED:
-            self._send(PubComp(packet_id))
+        if self.state is _CONNECTED:
+            self._output.append(_PUBCOMP_HEAD + packet_id.to_bytes(2, "big"))

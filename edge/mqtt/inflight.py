@@ -194,6 +194,11 @@ class OutboundFlows:
         """The bytes of queued topics, payloads and properties."""
         return self._queued_bytes
 
+    @property
+    def has_unsent(self) -> bool:
+        """Whether any delivery is queued, or waits to be resent."""
+        return bool(self._queue or self._resend)
+
     def unfinished(self) -> Iterator[Delivery]:
         """In-flight deliveries, then queued ones, which have packet identifier 0."""
         yield from (self._deliveries or {}).values()

@@ -129,7 +129,7 @@ class OrderedServerConnection(ServerConnection):
     @property
     def backlog_bytes(self) -> int:
         """The size of the waiting packets, including those sent before the CONNACK."""
-        return self._framer.buffered if self._state is State.AWAITING_ACCEPT else self._backlog_bytes
+        return self._framer.buffered if self.state is State.AWAITING_ACCEPT else self._backlog_bytes
 
     @property
     def is_draining(self) -> bool:
@@ -185,13 +185,13 @@ class OrderedServerConnection(ServerConnection):
     def answer_pings(self) -> None:
         """Answer the PINGREQs that are held."""
         count, self._held_pings = self._held_pings, 0
-        if self._state is State.CONNECTED:
+        if self.state is State.CONNECTED:
             for _ in range(count):
                 super()._on_pingreq(PingReq())
 
     def can_resume(self, *, publishes_durable: bool) -> bool:
         """Whether ``resume`` would make progress."""
-        if self._state is not State.CONNECTED:
+        if self.state is not State.CONNECTED:
             return False
         if self._are_answers_next:
             return publishes_durable
@@ -291,7 +291,7 @@ class OrderedServerConnection(ServerConnection):
     def disconnect_after_backlog(self, reason: int, *, acknowledged: bool = False) -> None:
         """Ignore further input, and disconnect when the packets so far have taken effect, or are also acknowledged."""
         self._ends_acknowledged |= acknowledged
-        if self._state is not State.CLOSED and self._ending is None:
+        if self.state is not State.CLOSED and self._ending is None:
             self._ending = partial(self.disconnect, reason)
 
     def stop_answering(self) -> None:
@@ -310,10 +310,8 @@ class OrderedServerConnection(ServerConnection):
 
         A lone CONNECT without a will is abandoned, so that clients that time out do not add to an overload.
         """
-        needs_accept = self._state is State.AWAITING_ACCEPT and (
-            self._keeps_connect or self.has_pending_input
-        )
-        if self._state is not State.CONNECTED and not needs_accept:
+        needs_accept = self.state is State.AWAITING_ACCEPT and (self._keeps_connect or self.has_pending_input)
+        if self.state is not State.CONNECTED and not needs_accept:
             super().receive_eof(now)
         elif self._ending is None:
             self._ending = partial(super().receive_eof, now)
@@ -354,7 +352,7 @@ class OrderedServerConnection(ServerConnection):
 
     def _send_answers(self, answers: Iterable[Answer]) -> None:
         for answer in answers:
-            if self._state is not State.CLOSED:
+            if self.state is not State.CLOSED:
                 self._send(answer)
         if self._ahead is not None and self._ahead.is_over:
             self._ahead = None
@@ -366,13 +364,13 @@ class OrderedServerConnection(ServerConnection):
 
     def _update_receivable(self) -> None:
         """Divert packets that may have to wait to ``_on_unexpected``, at no cost to the others."""
-        if self._state is State.CONNECTED:
+        if self.state is State.CONNECTED:
             may_wait = self._changes if self._deferred is None else self._deferred.holds_qos2
             is_blocked = self._backlog or self._repeated or self._ahead or may_wait or self._is_holding
             self._receivable = _ALL & ~(_ORDERED if is_blocked else _CHANGES)
 
     def _on_unexpected(self, first: int, body: bytes) -> None:
-        if self._state is not State.CONNECTED or not _ORDERED >> (first >> 4) & 1:
+        if self.state is not State.CONNECTED or not _ORDERED >> (first >> 4) & 1:
             super()._on_unexpected(first, body)
         elif self._is_shedding and self._is_droppable(first, body):
             self._events.append(PublishDropped())
@@ -493,7 +491,7 @@ class OrderedServerConnection(ServerConnection):
         self._end_after_backlog(partial(super()._fail, error))
 
     def _end_after_backlog(self, ending: Callable[[], None]) -> None:
-        if self._state is State.CONNECTED:
+        if self.state is State.CONNECTED:
             self._ending = ending  # An ending that this replaces came later in the stream.
             self._stop_reading()
         else:
@@ -503,7 +501,7 @@ class OrderedServerConnection(ServerConnection):
         self._discard_backlog()
         if self._deferred is not None:
             self._deferred.frames.clear()
-        was_open = self._state is State.CONNECTED
+        was_open = self.state is State.CONNECTED
         super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
         if was_open and self.unfinished:
             self.is_answering, self.close_wanted = True, False

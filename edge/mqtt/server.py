@@ -106,11 +106,11 @@ class ServerConnection(Connection):
 
     def deadline(self) -> float | None:
         """When to call ``handle_timeout``, on the clock of ``now``; None for never. Changes with every call."""
-        if self._state is State.CONNECTED:
+        if self.state is State.CONNECTED:
             return (
                 self._last_packet_at + 1.5 * self._keep_alive if self._keep_alive else None
             )  # [MQTT-3.1.2-22]
-        if self._state in (State.AWAITING_CONNECT, State.AUTHENTICATING) and self._deadline_from is not None:
+        if self.state in (State.AWAITING_CONNECT, State.AUTHENTICATING) and self._deadline_from is not None:
             return self._deadline_from + self.limits.connect_timeout
         return None
 
@@ -120,7 +120,7 @@ class ServerConnection(Connection):
         deadline = self.deadline()
         if deadline is None or now < deadline:
             return
-        if self._state is State.CONNECTED:
+        if self.state is State.CONNECTED:
             self._fail(
                 RemoteProtocolError(
                     ReasonCode.KEEP_ALIVE_TIMEOUT, "no packet received within 1.5 times the keep alive"
@@ -263,7 +263,7 @@ class ServerConnection(Connection):
             raise violation(
                 "the authentication method of AUTH differs from that of CONNECT"
             )  # [MQTT-4.12.0-5], [MQTT-4.12.1-1]
-        is_open = self._state is State.CONNECTED
+        is_open = self.state is State.CONNECTED
         if packet.reason_code == ReasonCode.SUCCESS or (
             packet.reason_code == ReasonCode.RE_AUTHENTICATE and not is_open
         ):
@@ -276,18 +276,18 @@ class ServerConnection(Connection):
             raise violation(
                 "DISCONNECT cannot set a Session Expiry Interval if it was 0 in CONNECT"
             )  # section 3.14.2.2.2
-        was_open = self._state is State.CONNECTED
+        was_open = self.state is State.CONNECTED
         self._events.append(DisconnectReceived(packet.reason_code, packet.properties))
         # Only 0x00 discards the will [MQTT-3.14.4-3].
         self._end(packet.reason_code, will_wanted=was_open and packet.reason_code != ReasonCode.SUCCESS)
 
     def _fail(self, error: RemoteProtocolError) -> None:
-        if self._state is State.AWAITING_CONNECT:
+        if self.state is State.AWAITING_CONNECT:
             if error.version is None:
                 self._end(error.reason_code, will_wanted=False)
                 return
             self._use_version(error.version)
-        if self._state in (State.AWAITING_CONNECT, State.AWAITING_ACCEPT, State.AUTHENTICATING):
+        if self.state in (State.AWAITING_CONNECT, State.AWAITING_ACCEPT, State.AUTHENTICATING):
             self._reject(error.reason_code, error.message)
         else:
             super()._fail(error)
@@ -344,9 +344,9 @@ class ServerConnection(Connection):
 
     def _is_waiting(self) -> bool:
         """Whether a CONNECT is pending; False if the connection has closed."""
-        if self._state in (State.AWAITING_ACCEPT, State.AUTHENTICATING):
+        if self.state in (State.AWAITING_ACCEPT, State.AUTHENTICATING):
             return True
-        if self._state is State.CLOSED:
+        if self.state is State.CLOSED:
             return False
         raise LocalProtocolError("no CONNECT is pending")
 
@@ -402,11 +402,11 @@ class ServerConnection(Connection):
         Raises:
             LocalProtocolError: The client named no authentication method, or the reason is invalid in this state.
         """
-        if self._state is State.CLOSED:
+        if self.state is State.CLOSED:
             return
         if self._authentication_method is None:
             raise LocalProtocolError("the client named no authentication method")  # [MQTT-4.12.0-6]
-        is_end = reason == ReasonCode.SUCCESS and self._state is State.CONNECTED
+        is_end = reason == ReasonCode.SUCCESS and self.state is State.CONNECTED
         if reason != ReasonCode.CONTINUE_AUTHENTICATION and not is_end:
             raise LocalProtocolError("a server must not send AUTH with this reason now")  # [MQTT-4.12.0-2]
         properties = Properties(
@@ -420,14 +420,14 @@ class ServerConnection(Connection):
         self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
     ) -> None:
         """Answer SUBSCRIBE: for each filter, in order, its granted QoS or a failing reason [MQTT-3.8.4-6]."""
-        if self._state is not State.CLOSED:
+        if self.state is not State.CLOSED:
             self._send(SubAck(packet_id, tuple(reasons), properties))
 
     def confirm_unsubscribe(
         self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
     ) -> None:
         """Send UNSUBACK with a reason code per filter, in order. MQTT 3.x omits the codes."""
-        if self._state is not State.CLOSED:
+        if self.state is not State.CLOSED:
             self._send(UnsubAck(packet_id, tuple(reasons), properties))
 
     def disconnect(self, reason: int, properties: Properties = NO_PROPERTIES) -> None:
@@ -438,7 +438,7 @@ class ServerConnection(Connection):
         """
         if properties.session_expiry_interval is not None:
             raise LocalProtocolError("a server must not send a session expiry")  # [MQTT-3.14.2-2]
-        is_open = self._state is State.CONNECTED
+        is_open = self.state is State.CONNECTED
         if is_open and self._version is V5:
             self._say_goodbye(Disconnect(reason, properties))
         self._end(reason, will_wanted=is_open)

@@ -47,11 +47,13 @@ class Wire:
         "_output",
         "_peer_maximum",
         "_receivable",
-        "_state",
         "_version",
         "close_wanted",
+        "state",
     )
 
+    state: State
+    """The connection's protocol state. Only ``_enter`` changes it."""
     _side: ClassVar[Side]
     _handlers: ClassVar[dict[int, Handler]]
 
@@ -74,7 +76,7 @@ class Wire:
 
     def receive_data(self, data: bytes, now: float) -> None:
         """Take bytes from the peer. Then drain ``events_received`` and ``data_to_send``."""
-        if self._state is State.CLOSED:
+        if self.state is State.CLOSED:
             return
         self._now = now
         self._framer.feed(data)
@@ -83,7 +85,7 @@ class Wire:
     def receive_eof(self, now: float) -> None:
         """The peer or the network ended the stream. Then drain ``events_received`` and close."""
         self._now = now
-        self._end(None, will_wanted=self._state is State.CONNECTED)
+        self._end(None, will_wanted=self.state is State.CONNECTED)
 
     def events_received(self) -> list[Event]:
         """Drain the pending events."""
@@ -100,11 +102,6 @@ class Wire:
         return output
 
     @property
-    def state(self) -> State:
-        """The connection's protocol state."""
-        return self._state
-
-    @property
     def version(self) -> ProtocolVersion:
         """The protocol version; meaningless before CONNECT."""
         return self._version
@@ -112,7 +109,7 @@ class Wire:
     # Reading and ending -----------------------------------------------------------------------------------------------
 
     def _enter(self, state: State) -> None:
-        self._state = state
+        self.state = state
         self._receivable = RECEIVABLE_BITS[self._side, state]
 
     def _use_version(self, version: ProtocolVersion) -> None:
@@ -148,15 +145,15 @@ class Wire:
 
     def _fail(self, error: RemoteProtocolError) -> None:
         """The one place where a peer's fault becomes a reason code on the wire [MQTT-4.13.1-1]."""
-        if self._state is State.CONNECTED and self._version is ProtocolVersion.V5:
+        if self.state is State.CONNECTED and self._version is ProtocolVersion.V5:
             self._say_goodbye(Disconnect(error.reason_code, explained(error.message)))
-        self._end(error.reason_code, will_wanted=self._state is State.CONNECTED)
+        self._end(error.reason_code, will_wanted=self.state is State.CONNECTED)
 
     def _say_goodbye(self, packet: Disconnect) -> None:
         self._send(packet)
 
     def _end(self, reason_code: int | None, *, will_wanted: bool) -> None:
-        if self._state is State.CLOSED:
+        if self.state is State.CLOSED:
             return
         self._enter(State.CLOSED)
         self._stop_reading()

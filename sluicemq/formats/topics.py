@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -23,6 +23,7 @@ EXCLUSIVE_PREFIX = "$exclusive/"
 DELAYED_PREFIX = "$delayed/"
 MAX_DELAY = 4_294_967
 """The longest delay in seconds, about 49 days."""
+_CACHED_SHAPES, _LONGEST_CACHED = 1_024, 256  # filters and their characters: about a megabyte at most
 
 
 class ShareFilter(NamedTuple):
@@ -206,11 +207,19 @@ def shape_of(filter: str) -> Shape | None:
     """The shape of a valid filter (without share prefix); None where it has no wildcard."""
     if "+" not in filter and "#" not in filter:
         return None
+    return _recent_shape(filter) if len(filter) <= _LONGEST_CACHED else _shape(filter)
+
+
+def _shape(filter: str) -> Shape:
     levels = filter.split("/")
     tail = levels[-1] == "#"
     if tail:
         levels.pop()
     return Shape(len(levels), tuple(i for i, level in enumerate(levels) if level == "+"), tail)
+
+
+# A gateway asks for a new filter's shape many times within a moment.
+_recent_shape = lru_cache(_CACHED_SHAPES)(_shape)
 
 
 def candidate_keys(topic: str, shapes: Iterable[Shape]) -> Iterator[str]:

@@ -33,15 +33,17 @@ class RoundTrip:
         self.request_seconds = request_seconds
         """How long a broker may take to answer one request."""
         self._samples: deque[float] = deque(maxlen=_SAMPLES)
+        self._median = 0.0
 
     def observe(self, seconds: float) -> None:
         """Record how long an answered request took. An unanswered one says nothing: its broker may be frozen."""
         self._samples.append(min(seconds, self.request_seconds))
+        self._median = statistics.median_low(self._samples.copy())
 
     @property
     def seconds(self) -> float:
         """The median of the latest answers; 0 before the first."""
-        return statistics.median_low(self._samples.copy() or [0.0])
+        return self._median
 
     @property
     def is_slow(self) -> bool:

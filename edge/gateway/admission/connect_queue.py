@@ -181,10 +181,12 @@ class ConnectQueue:
                 self._end(connect, now)
                 return
             self.limit.packets_waiting(id(connect), connection.core.unanswered, now)
-        if _is_owed(connection):
-            self._places.setdefault(connect, now)
+        is_owed, has_place = _is_owed(connection), connect in self._places
+        if is_owed and not has_place:
+            self._places[connect] = now
             self._on_change()
-        elif self._places.pop(connect, None) is not None:
+        elif has_place and not is_owed:
+            del self._places[connect]
             self._on_change()
 
     def _answered(self, connect: _Connect, now: float) -> None:

@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
+from contracts.will_record import Will
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
 from sluicemq.formats.headers import Headers
@@ -16,7 +17,6 @@ if TYPE_CHECKING:
     from edge.gateway.matching.last_sent import LastSent
     from edge.gateway.matching.move import Move
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
-    from edge.mqtt.packets import Publish
     from identity.rules import Permissions
 
 
@@ -24,10 +24,10 @@ class SessionFeed(Protocol):
     """Delivers to one connection of a persistent session."""
 
     def completed(self, event: DeliveryCompleted) -> None:
-        """Handle the end of a delivery."""
+        """Handle the end of a delivery. `pump` follows."""
 
     def received(self, event: DeliveryReceived) -> None:
-        """Record a PUBREC, then release."""
+        """Record a PUBREC, then release. `pump` follows."""
 
     def pump(self) -> None:
         """Send as much as the window allows."""
@@ -86,7 +86,7 @@ class ClientState:
         """Bytes of its publishes that wait for Kafka."""
         self.unconfirmed: deque[Any] = deque()
         """Its QoS 1 and 2 publishes that wait for their acknowledgement, in order."""
-        self.will: Publish | None = None
+        self.will: Will | None = None
         self.user_name: str | None = None
         """As in its CONNECT."""
         self.keep_alive = 0

@@ -73,6 +73,7 @@ class Connection(ClientState, asyncio.Protocol):
         "_early_answer",
         "_handler",
         "_has_eof",
+        "_has_freed_slots",
         "_has_left",
         "_initial",
         "_is_closing",
@@ -150,6 +151,8 @@ class Connection(ClientState, asyncio.Protocol):
         self._lingers = False
         self._is_closing = False
         self._has_eof = False
+        self._has_freed_slots = False
+        """Whether the events that are being handled have made room for more deliveries."""
         self._undecoded_bytes = 0
         self._stall_timer: asyncio.TimerHandle | None = None
         self._drain_timer: asyncio.TimerHandle | None = None
@@ -288,6 +291,9 @@ class Connection(ClientState, asyncio.Protocol):
                     handler.publish_received(self, event.packet)
                 else:
                     _HANDLERS[type(event)](self, event)
+            if self._has_freed_slots:  # once for all acknowledgements of a read
+                self._has_freed_slots = False
+                self._send_more()
         self.changed()
 
     def _advance(self) -> None:
@@ -393,6 +399,9 @@ class Connection(ClientState, asyncio.Protocol):
         """Send the messages that have waited for the in-flight window or a rate limit."""
         self.core.continue_deliveries()
         self.react()
+        self._send_more()
+
+    def _send_more(self) -> None:
         if self.feed is not None:
             self.feed.pump()
         if self.wants_more is not None:
@@ -667,18 +676,18 @@ class Connection(ClientState, asyncio.Protocol):
             self.handle.prolong(expiry)
 
     def _delivery_completed(self, event: DeliveryCompleted) -> None:
-        if self.tracer is not None:
-            self.tracer.completed(self, event)
+        if (tracer := self.tracer) is not None:
+            tracer.completed(self, event)
         if self.full_window is not None:
             self.full_window.acknowledged()
         if self.feed is not None:
             self.feed.completed(event)
-        if self.wants_more is not None:
-            self.wants_more()
+        self._has_freed_slots = True
 
     def _delivery_received(self, event: DeliveryReceived) -> None:
         if self.feed is not None:
             self.feed.received(event)
+            self._has_freed_slots = True  # An APPLICATION's bytes in flight have fallen.
 
     def _release_received(self, event: ReleaseReceived) -> None:
         self._handler.release_received(self, event)

@@ -232,8 +232,8 @@ class Sender:
             self._unwritten = 0
             self.connection.write_output()
             self.release_written()
-        if self.connection.tracer is not None and outcome is not None:
-            self.connection.tracer.sent(self.connection, message, outcome, dup)
+        if (tracer := self.connection.tracer) is not None and outcome is not None:
+            tracer.sent(self.connection, message, outcome, dup)
         if outcome is DeliveryOutcome.SENT:
             self._counters.deliveries += 1
             return True
@@ -245,9 +245,9 @@ class Sender:
         self, message: Message, dup: bool, was_sent: bool, is_uncertain: bool
     ) -> DeliveryOutcome | None:
         self._may_be_open = was_sent or is_uncertain
+        is_retained_copy = is_copy(message.source_partition)
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
-        topic = None if is_copy(message.source_partition) else message.topic
-        matching = self._find(topic, message.filter)
+        matching = self._find(None if is_retained_copy else message.topic, message.filter)
         if not matching and is_group(message.filter):
             # No other member of the group will get it.
             matching = {message.filter: self._left_group}
@@ -277,7 +277,7 @@ class Sender:
             self._uncertain_sent += 1
             dup = True
         self._may_be_open = dup and qos == 2
-        had_filter = topic is None and history is not None and history.highest_qos(message.filter) > 0
+        had_filter = is_retained_copy and history is not None and history.highest_qos(message.filter) > 0
         is_behind = bool(matching) and self._newest.is_behind(
             message, matching, retain=record.retain, publisher=record.client_id, had_filter=had_filter
         )
@@ -286,14 +286,14 @@ class Sender:
         if self.sends_positions:
             _add_position(outgoing, message)
         # Only a certain resend outlives its expiry. A lost node may have dropped this one, and sent newer ones since.
-        is_expired_guess = not was_sent and outgoing.remaining(now) == 0
+        is_expired_guess = dup and not was_sent and outgoing.remaining(now) == 0
         number = self.id_of(message.offset) if self._taken_ids is None else self._free_id(message.offset)
         outcome = self.connection.core.deliver_as(
             number,
             outgoing,
             qos,
             # [MQTT-3.3.1-12], [MQTT-3.3.1-13]; a copy of a retained message has it always, [MQTT-3.3.1-8] of 3.1.1
-            is_copy(message.source_partition) or (record.retain and subscription.retain_as_published),
+            is_retained_copy or (record.retain and subscription.retain_as_published),
             identifiers,
             dup=dup and not is_expired_guess,
             now=now,

@@ -67,7 +67,7 @@ class ClientDetails:
             "connected_at": self.connected_at_ms,
             "ts": at_ms,
         }
-        return json_text.dump(found | more).encode()
+        return json_text.encode(found | more)
 
 
 def reason_name(reason: int | None) -> str:

@@ -30,7 +30,6 @@ from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.monitoring.client_details import reason_name
 from edge.gateway.sessions.awaited_ends import AwaitedEnds
 from edge.gateway.sessions.connect_policy import ConnectPolicy
-from edge.gateway.sessions.wills import will_of
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties
@@ -287,7 +286,7 @@ class Clients:
             connection.user_name,
             connection.host,
             connection.keep_alive,
-            will_of(connection),
+            connection.will,
             connected_at_ms=self._connected_at_ms(handle),
             credentials=connection.credentials,
             is_stranger=handle.client_id.startswith(CLIENT_ID_PREFIX)

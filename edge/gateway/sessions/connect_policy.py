@@ -13,7 +13,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.admission import will_rejection
-from edge.gateway.sessions.wills import is_oversize, will_of
+from edge.gateway.sessions.wills import is_oversize, stored_will
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.formats.system_topics import is_bridge_state
@@ -39,8 +39,8 @@ class ConnectPolicy:
         # Authentication may have assigned an id already. [MQTT-3.1.3-6]
         connection.client_id = packet.client_id or connection.client_id or f"auto-{uuid.uuid4().hex}"
         connection.headers = connection_headers(connection.client_id, self._node, packet.version)
-        connection.will = will
-        if (stored := will_of(connection)) is not None and is_oversize(stored):
+        connection.will = None if will is None else stored_will(will, connection.headers)
+        if connection.will is not None and is_oversize(connection.will):
             log.warning("Rejected client %r: its will's properties are too large", connection.client_id[:80])
             return ReasonCode.PACKET_TOO_LARGE
         return self._handle(connection, packet)

@@ -11,20 +11,20 @@ from dataclasses import replace
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
 from contracts.will_record import Will
-from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.headers import message_properties
+from edge.mqtt.packets import Publish
+from edge.mqtt.properties import NO_PROPERTIES
+from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 
-def will_of(connection: Connection) -> Will | None:
-    """A connection's will as its owner stores it."""
-    will = connection.will
-    if will is None:
-        return None
-    # Its expiry begins to run when it is published.
-    properties = property_headers(replace(message_properties(will.properties), published_at_ms=None))
-    headers = (*connection.headers, QOS_HEADERS[will.qos], RETAIN_HEADERS[will.retain], *properties)
-    return Will(will.topic, will.payload, headers, will.properties.will_delay_interval or 0)
+def stored_will(will: Publish, connection_headers: Headers) -> Will:
+    """A will as its session's owner stores it."""
+    headers = [*connection_headers, QOS_HEADERS[will.qos], RETAIN_HEADERS[will.retain]]
+    if will.properties is not NO_PROPERTIES:
+        # Its expiry begins to run when it is published.
+        headers += property_headers(replace(message_properties(will.properties), published_at_ms=None))
+    return Will(will.topic, will.payload, tuple(headers), will.properties.will_delay_interval or 0)
 
 
 def is_oversize(will: Will) -> bool:

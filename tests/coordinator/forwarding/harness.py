@@ -229,6 +229,7 @@ class Edge:
             feed = self.client.feed
             handle = feed.completed if isinstance(event, DeliveryCompleted) else feed.received
             handle(event)
+            feed.pump()
 
     async def next(self):
         await self.world.run()

@@ -333,7 +333,6 @@ class ApplicationFeed:
             self.reading.is_keeping = True
         else:
             self._done(offset, self._sender.completion(event.packet_id, self.pump))
-        self.pump()
 
     def received(self, event: DeliveryReceived) -> None:
         """Log PUBREC, then send PUBREL (I5)."""
@@ -341,7 +340,6 @@ class ApplicationFeed:
         if not isinstance(offset, int):
             return
         self._received(offset, self._sender.reception(event.packet_id))
-        self.pump()
 
     def _received(self, offset: int, release: Callable[[], None]) -> None:
         self._leave_window(offset)

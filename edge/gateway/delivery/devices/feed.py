@@ -114,10 +114,6 @@ class Feed:
             self._buffer.free(offset)
             durable = self._sender.completion(event.packet_id, self.pump)
             self._acknowledgements.acked(self._connection, offset, durable)
-            if self._buffer.unsent or self._releases or self._buffer.ahead.is_suspended:
-                self.pump()
-            else:
-                self._replenish(self._buffer)
 
     def received(self, event: DeliveryReceived) -> None:
         """Log PUBREC, then send PUBREL (I5)."""

@@ -25,7 +25,6 @@ from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.sessions.clients import Clients, end_reason
 from edge.gateway.sessions.provisional.known_sessions import KnownSessions
 from edge.gateway.sessions.provisional.wills import HeldWills
-from edge.gateway.sessions.wills import will_of
 from edge.gateway.spool.spool import Spool
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
@@ -264,7 +263,7 @@ class SpoolingClients:
                 self._known.set_local(client_id, True)
         if handle.phase is Phase.HELD:
             self._held_wills.reconnected(client_id, clean_start=handle.clean_start)
-            self._held_wills.hold(client_id, will_of(connection), handle.expiry)
+            self._held_wills.hold(client_id, connection.will, handle.expiry)
         handle.may_precede_will = connection.will is not None and (
             self._has_restarted
             or client_id in self._unreported_wills
@@ -327,7 +326,7 @@ class SpoolingClients:
         )
         self._clients.remove(handle)
         self._registry.add(connection, renewed)
-        self._held_wills.hold(handle.client_id, will_of(connection), handle.expiry)
+        self._held_wills.hold(handle.client_id, connection.will, handle.expiry)
         self._update(renewed)
         self._clients.request_next(handle.client_id)
 

@@ -111,6 +111,7 @@ class Setting:
                 self.feed.completed(event)
             else:
                 self.feed.received(event)
+        self.feed.pump()
 
 
 async def test_messages_are_sent_in_order_within_the_window() -> None:

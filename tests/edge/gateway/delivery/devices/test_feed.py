@@ -85,6 +85,7 @@ class Setting:
                 self.feed.completed(event)
             else:
                 self.feed.received(event)
+        self.feed.pump()
 
 
 def ids(*offsets: int) -> list[int]:
