@@ -40,7 +40,7 @@ def as_fields(value: Any, *, with_defaults: bool = False) -> dict[str, Any]:
     """A dataclass's JSON fields, except those that are `IN_HEADERS`."""
     return {
         name: given if type(given) in _SCALARS else _plain(given, with_defaults)
-        for name, default in _defaults_of(type(value))
+        for name, default in _defaults_of(value.__class__)
         if (given := getattr(value, name)) != default or with_defaults
     }
 
