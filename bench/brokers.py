@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import getpass
+import os
 import shutil
 import socket
 import subprocess
@@ -15,11 +16,29 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from admin.stack.embedded import Stack
+from admin.stack.jars import jars_of
+from admin.stack.java import find_java
 from admin.stack.ports import LOOPBACK, free_ports
 from bench.load.process import ROOT
 
-OURS, MOSQUITTO, NATS = "SluiceMQ", "mosquitto", "nats"
+OURS, MOSQUITTO, NATS, HIVEMQ = "SluiceMQ", "mosquitto", "nats", "HiveMQ CE"
 _SECONDS_TO_START = 20.0
+_JVM_SECONDS = 120.0
+"""For HiveMQ to start with a fleet's sessions."""
+_HIVEMQ_SETTINGS = """<?xml version="1.0"?>
+<hivemq>
+  <listeners><tcp-listener><port>{port}</port><bind-address>{host}</bind-address></tcp-listener></listeners>
+  <mqtt><queued-messages><max-queue-size>1000000</max-queue-size></queued-messages></mqtt>
+  <anonymous-usage-statistics><enabled>false</enabled></anonymous-usage-statistics>
+</hivemq>
+"""
+_HIVEMQ_LOGGING = """<configuration>
+  <appender name="console" class="ch.qos.logback.core.ConsoleAppender">
+    <encoder><pattern>%d %level %msg%n%ex</pattern></encoder>
+  </appender>
+  <root level="INFO"><appender-ref ref="console"/></root>
+</configuration>
+"""
 
 
 @dataclass(frozen=True)
@@ -96,6 +115,25 @@ def nats(folder: Path) -> Iterator[Broker | None]:
 
 
 @contextmanager
+def hivemq(folder: Path, port: int = 0) -> Iterator[Broker]:
+    """Run HiveMQ Community Edition with its default file persistence and longer queues, downloading it if needed.
+
+    By default it would listen on all addresses and report usage statistics, so its settings are written first.
+    """
+    port, home = port or free_ports(1)[0], folder / "hivemq"
+    for name in ("conf", "data", "extensions"):
+        (home / name).mkdir(parents=True, exist_ok=True)
+    (home / "conf/config.xml").write_text(_HIVEMQ_SETTINGS.format(port=port, host=LOOPBACK))
+    (home / "conf/logback.xml").write_text(_HIVEMQ_LOGGING)
+    jars = jars_of(Path(__file__).with_name("ivy-hivemq.xml"), "hivemq")
+    command = [find_java(), "-cp", os.pathsep.join(map(str, jars))]
+    command += ["--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", f"-Dhivemq.home={home}"]
+    command += [str(Path(__file__).with_name("HiveMq.java")), str(home)]
+    with _running(HIVEMQ, command, port, folder, _JVM_SECONDS) as broker:
+        yield broker
+
+
+@contextmanager
 def amqtt(folder: Path) -> Iterator[Broker | None]:
     """amqtt, the Python broker; None where it is not installed."""
     if not _has_amqtt():
@@ -127,23 +165,26 @@ def _has_amqtt() -> bool:
 
 
 @contextmanager
-def _running(name: str, command: list[str], port: int, folder: Path) -> Iterator[Broker]:
+def _running(
+    name: str, command: list[str], port: int, folder: Path, seconds: float = _SECONDS_TO_START
+) -> Iterator[Broker]:
+    """It has `seconds` to start, and a quarter of that to stop."""
     with (folder / f"{name}.log").open("wb") as log:
         process = subprocess.Popen(command, stdout=log, stderr=log, cwd=ROOT)
         try:
-            _wait_until_open(name, process, port)
+            _wait_until_open(name, process, port, seconds)
             yield Broker(name, (port,), process.pid, {name: process.pid})
         finally:
             process.terminate()
             try:
-                process.wait(5)
+                process.wait(seconds / 4)
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
 
 
-def _wait_until_open(name: str, process: subprocess.Popen[bytes], port: int) -> None:
-    deadline = time.monotonic() + _SECONDS_TO_START
+def _wait_until_open(name: str, process: subprocess.Popen[bytes], port: int, seconds: float) -> None:
+    deadline = time.monotonic() + seconds
     while True:
         try:
             socket.create_connection((LOOPBACK, port), 1).close()

@@ -62,6 +62,9 @@ def bench(
     fleet_stored: Annotated[
         list[int] | None, _fleet_option("For `fleet-growth`: stored devices. Repeatable.", min=1)
     ] = None,
+    hivemq: Annotated[
+        bool, typer.Option("--hivemq", help="Download HiveMQ CE, and add it to `delivered` and `fleet`.")
+    ] = False,
     quick: Annotated[bool, typer.Option("--quick", help="Smoke test at a tenth of the size.")] = False,
     out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
@@ -104,6 +107,7 @@ def bench(
         console, seconds, rounds, rollovers, scale, messages, millions or (1,), soak_minutes, out
     ) as environment:
         environment.fleet = fleet
+        environment.has_hivemq = hivemq
         for name, measure in BENCHES.items():
             if (name not in only) if only else (name in ONLY_BY_NAME):
                 continue

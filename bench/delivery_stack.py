@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -15,6 +15,7 @@ from bench.load.process import Measured, run
 TRICKLE = 200
 """Messages a second at which latency is measured."""
 GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{APPLICATION_PREFIX}.*"}
+_PATTERNS = ("clean", "persistent", "shared")
 _COLD_SECONDS = 20.0
 _WARM_UP_SECONDS = 30.0  # for each pattern, at saturation, for the JIT compilers
 _TIMEOUT_SECONDS = 300.0
@@ -32,10 +33,14 @@ class DeliveryStack:
 
     def warm_up(self, scale: float) -> None:
         """Saturate the stack with each pattern that has not run yet."""
-        for pattern in ("clean", "persistent", "shared"):
-            if pattern not in self.warm_patterns:
-                deliver(self.broker, pattern=pattern, warm_up=0, seconds=_WARM_UP_SECONDS * scale)
-                self.warm_patterns.add(pattern)
+        warm_up(self.broker, scale, [pattern for pattern in _PATTERNS if pattern not in self.warm_patterns])
+        self.warm_patterns.update(_PATTERNS)
+
+
+def warm_up(broker: Broker, scale: float, patterns: Sequence[str] = _PATTERNS) -> None:
+    """Saturate a broker with each pattern."""
+    for pattern in patterns:
+        deliver(broker, pattern=pattern, warm_up=0, seconds=_WARM_UP_SECONDS * scale)
 
 
 @contextmanager

@@ -51,6 +51,8 @@ class Environment:
     out: Path = Path()
     """The folder for results, which outlasts the run."""
     fleet: FleetOptions = field(default_factory=FleetOptions)
+    has_hivemq: bool = False
+    """Whether the benches of deliveries and of the fleet also run on HiveMQ CE."""
     _resources: ExitStack = field(default_factory=ExitStack)
     _stack: Stack | None = None
     _delivery_stack: DeliveryStack | None = None

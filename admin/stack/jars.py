@@ -77,7 +77,7 @@ def login_jars(kafka: KafkaConnection) -> list[Path]:
     """Return what Spark needs besides the connector to log in, downloading it if needed."""
     if not isinstance(kafka.login, AwsIamLogin):
         return []
-    return sorted((_ensure(_MSK_DESCRIPTION, ("msk",)) / "msk").glob("*.jar"))
+    return jars_of(_MSK_DESCRIPTION, "msk")
 
 
 def login_environment(kafka: KafkaConnection) -> dict[str, str]:
@@ -88,7 +88,12 @@ def login_environment(kafka: KafkaConnection) -> dict[str, str]:
 
 def delta_jars() -> list[Path]:
     """Return the optional Delta Lake jars, downloading them if needed."""
-    return sorted((_ensure(_DELTA_DESCRIPTION, ("delta",)) / "delta").glob("*.jar"))
+    return jars_of(_DELTA_DESCRIPTION, "delta")
+
+
+def jars_of(description: Path, conf: str) -> list[Path]:
+    """Return the jars of one configuration in an Ivy file, downloading them if needed."""
+    return sorted((_ensure(description, (conf,)) / conf).glob("*.jar"))
 
 
 def ensure_jars() -> Path:

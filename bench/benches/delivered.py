@@ -1,13 +1,13 @@
-"""Delivered messages per second and their latency, on the stack of `sluicemq up`, beside Mosquitto and NATS."""
+"""Delivered messages per second and their latency, on the stack of `sluicemq up`, beside Mosquitto, NATS and HiveMQ."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 
-from bench.brokers import MOSQUITTO, NATS, OURS, Broker, mosquitto, nats
-from bench.delivery_stack import GATEWAY_SETTINGS, TRICKLE, deliver
+from bench.brokers import HIVEMQ, MOSQUITTO, NATS, OURS, Broker, hivemq, mosquitto, nats
+from bench.delivery_stack import GATEWAY_SETTINGS, TRICKLE, deliver, warm_up
 from bench.environment import Environment
 from bench.figures import Figure, Result, Rounds, at_least, at_most
 from bench.load.deliveries import DeliveriesLoad
@@ -24,6 +24,7 @@ class _Saturation:
     """As a multiple of Mosquitto's rate."""
     publishers: int = 50
     window: int = 50
+    qos: int = 1
     peers: tuple[str, ...] = (MOSQUITTO,)
 
 
@@ -49,6 +50,7 @@ def measure_delivered(environment: Environment) -> Result:
         rounds = comparison.saturate(ours, _Saturation("persistent sessions", "persistent", 0.45, peers=both))
         result.figures += storage_figures(rounds, shared.stack.mqtt[-1].node)
         comparison.saturate(ours, _Saturation("shared subscription", "shared", 0.45))
+        comparison.saturate(ours, _Saturation("persistent QoS 2", "persistent", qos=2))
         clean = comparison.trickle(ours, _Trickle("clean", "clean", 3.5, 15, 0.3))
         for trickle in (
             _Trickle("shared", "shared", 2 * clean["p50"], 2 * clean["p99"]),
@@ -105,8 +107,15 @@ def _comparing(environment: Environment, result: Result) -> Iterator[_Comparison
     shared = environment.delivery_stack()
     environment.notify("warming up")
     shared.warm_up(environment.scale)
-    with mosquitto(environment.folder) as in_memory, nats(environment.folder) as on_disk:
-        comparison = _Comparison(environment, result, {MOSQUITTO: in_memory, NATS: on_disk})
+    with ExitStack() as running:
+        peers = {
+            MOSQUITTO: running.enter_context(mosquitto(environment.folder)),
+            NATS: running.enter_context(nats(environment.folder)),
+        }
+        if environment.has_hivemq:
+            peers[HIVEMQ] = jvm = running.enter_context(hivemq(environment.folder))
+            warm_up(jvm, environment.scale)
+        comparison = _Comparison(environment, result, peers)
         yield comparison
     result.plots.append(Rounds(result.title, [figure for figure in result.figures if figure.rounds]))
     result.figures.append(Figure("lost or duplicated", comparison.errors, "", at_most(0)))
@@ -118,11 +127,17 @@ class _Comparison:
     def __init__(self, environment: Environment, result: Result, peers: Mapping[str, Broker | None]) -> None:
         self.errors = 0
         self._environment, self._result, self._peers = environment, result, peers
+        self._in_every_case = (HIVEMQ,) if HIVEMQ in peers else ()
 
     def saturate(self, ours: Broker, case: _Saturation) -> dict[str, list[Measured]]:
         """Returns each broker's rounds."""
         self._environment.notify(case.name)
-        shape = {"pattern": case.pattern, "publishers": case.publishers, "window": case.window}
+        shape = {
+            "pattern": case.pattern,
+            "publishers": case.publishers,
+            "window": case.window,
+            "qos": case.qos,
+        }
         rounds: dict[str, list[Measured]] = {}
         for _ in range(self._environment.rounds):
             for broker in self._brokers(ours, case.peers):
@@ -138,7 +153,7 @@ class _Comparison:
             f"{name} {cost:.0f}" for name, cost in costs.items() if cost >= 1
         )
         goal = at_least(case.goal * medians[MOSQUITTO]) if case.goal and MOSQUITTO in medians else None
-        peers = {peer: medians.get(peer) for peer in case.peers}
+        peers = {peer: medians.get(peer) for peer in (*case.peers, *self._in_every_case)}
         self._result.figures.append(Figure(case.name, medians[OURS], "msg/s", goal, peers, note, rates))
         return rounds
 
@@ -166,17 +181,21 @@ class _Comparison:
             ("p99", "ms", case.p99_ms),
             ("CPU", "cores", case.cores),
         ):
-            peers = {peer: values[peer][what] if peer in values else None for peer in case.peers}
+            peers = {
+                peer: values[peer][what] if peer in values else None
+                for peer in (*case.peers, *self._in_every_case)
+            }
             target = None if goal is None else at_most(goal)
             self._result.figures.append(Figure(f"{name}, {what}", values[OURS][what], unit, target, peers))
         return values[OURS]
 
     def _brokers(self, ours: Broker, peers: Sequence[str]) -> list[Broker]:
-        return [ours, *filter(None, (self._peers[name] for name in peers))]
+        return [ours, *filter(None, (self._peers[name] for name in (*peers, *self._in_every_case)))]
 
     def _run(self, broker: Broker, seconds: float, shape: Mapping[str, object]) -> Measured:
-        warm_up = DeliveriesLoad.warm_up if broker.name == OURS else 0.5  # the peers have no JIT compiler
-        measured = deliver(broker, **shape, seconds=seconds, warm_up=warm_up * self._environment.scale)
+        has_jit_compiler = broker.name in (OURS, HIVEMQ)
+        unmeasured = DeliveriesLoad.warm_up if has_jit_compiler else 0.5
+        measured = deliver(broker, **shape, seconds=seconds, warm_up=unmeasured * self._environment.scale)
         if broker.name == OURS:
             self.errors += abs(measured["missing"])
         return measured

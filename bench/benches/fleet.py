@@ -1,4 +1,4 @@
-"""A fleet of impatient devices in reconnect storms, beside Mosquitto, fixed paces and a release."""
+"""A fleet of impatient devices in reconnect storms, beside peers, fixed paces and a release."""
 
 from __future__ import annotations
 
@@ -10,10 +10,17 @@ from pathlib import Path
 
 import uvloop
 
-from bench.brokers import MOSQUITTO, OURS, is_installed
+from bench.brokers import HIVEMQ, MOSQUITTO, OURS, is_installed
 from bench.environment import Environment
 from bench.figures import Result
-from bench.fleet.brokers import FleetBroker, MosquittoBroker, StackBroker, UpBroker, export_commit
+from bench.fleet.brokers import (
+    FleetBroker,
+    HiveMqBroker,
+    MosquittoBroker,
+    StackBroker,
+    UpBroker,
+    export_commit,
+)
 from bench.fleet.figures import (
     BROADCAST_PHASES,
     COMPARED_PHASES,
@@ -46,14 +53,18 @@ def measure_fleet(environment: Environment) -> Result:
     schedule = Schedule(devices, options.phases, options.limit, quiet_seconds=60 * environment.scale)
     storms = {}
     for name in options.variants:
-        variant, peer = VARIANTS[name], None
+        variant = VARIANTS[name]
         size = min(devices, variant.most_devices or devices)
         own = replace(schedule, devices=size, patience=variant.patience, variant=variant)
         users = own.client_ids
         storms[name] = run(f"{name}, {OURS}", partial(StackBroker, variant=variant, users=users), own)
+        peers: dict[str, Callable[[Path], FleetBroker]] = {}
         if options.has_peer and is_installed(MOSQUITTO):
-            peer = run(f"{name}, {MOSQUITTO}", partial(MosquittoBroker, variant=variant, users=users), own)
-        result.figures += variant_figures(name, storms[name], peer)
+            peers[MOSQUITTO] = partial(MosquittoBroker, variant=variant, users=users)
+        if environment.has_hivemq and variant.transport == "tcp":
+            peers[HIVEMQ] = HiveMqBroker
+        outcomes = {peer: run(f"{name}, {peer}", broker_in, own) for peer, broker_in in peers.items()}
+        result.figures += variant_figures(name, storms[name], outcomes)
     schedule = replace(schedule, phases=COMPARED_PHASES)
     if "pace" in options.comparisons:
         plain = partial(StackBroker, variant=VARIANTS["plain"], users=())

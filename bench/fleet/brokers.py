@@ -1,4 +1,4 @@
-"""The brokers that a fleet connects to: the embedded stack, `sluicemq up` of any source tree, and Mosquitto."""
+"""The brokers that a fleet connects to: the embedded stack, `sluicemq up` of any source tree, and the peers."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from admin.stack import sink
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.ports import LOOPBACK, require_free
 from admin.stack.supervisor import Part
-from bench.brokers import MOSQUITTO, mosquitto
+from bench.brokers import HIVEMQ, MOSQUITTO, hivemq, mosquitto
 from bench.certificates import write_certificates
 from bench.credentials import password_file, password_settings
 from bench.fleet.links import PREFERRED_SOURCE, Listeners
@@ -198,6 +198,24 @@ class MosquittoBroker(FleetBroker):
     def processes(self) -> dict[int, str]:
         """Its only process."""
         return {self._pid: MOSQUITTO}
+
+
+class HiveMqBroker(FleetBroker):
+    """One HiveMQ CE, for anonymous devices over TCP."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder)
+        [self._port] = _consecutive_ports(1)
+        self.listeners = Listeners([self._port])
+        self._pid = 0
+
+    def start(self) -> None:
+        """The first start downloads it."""
+        self._pid = self._running.enter_context(hivemq(self._folder, self._port)).pid
+
+    def processes(self) -> dict[int, str]:
+        """Its only process."""
+        return {self._pid: HIVEMQ}
 
 
 def export_commit(commit: str, folder: Path) -> Path:

@@ -23,18 +23,18 @@ _BROADCAST_SHARE_OF_RELEASE = {"broadcasts": 0.5, "commands": 0.75}
 _IMAGE_MIB = 30
 
 
-def variant_figures(variant: str, ours: RunOutcome, peer: RunOutcome | None) -> Iterator[Figure]:
+def variant_figures(variant: str, ours: RunOutcome, peers: Mapping[str, RunOutcome]) -> Iterator[Figure]:
     """Each phase of a variant, and its losses."""
     for name, phase in ours.phases.items():
-        yield from _phase_figures(f"{variant}, {name}", name, phase, peer.phases.get(name) if peer else None)
+        theirs = {peer: run.phases[name] for peer, run in peers.items() if name in run.phases}
+        yield from _phase_figures(f"{variant}, {name}", name, phase, theirs)
     counts: dict[str, Callable[[RunOutcome], int]] = {
         "acknowledged messages lost": lambda run: run.lost_readings + (run.lost_commands or 0),
         "retained statuses that stay offline": lambda run: run.wrong_statuses,
     }
     for name, count in counts.items():
-        yield Figure(
-            f"{variant}: {name}", count(ours), "", at_most(0), {MOSQUITTO: count(peer)} if peer else {}
-        )
+        beside = {peer: count(run) for peer, run in peers.items()}
+        yield Figure(f"{variant}: {name}", count(ours), "", at_most(0), beside)
 
 
 def pace_figures(storm: RunOutcome, paced: Mapping[int, RunOutcome]) -> Iterator[Figure]:
@@ -89,15 +89,18 @@ def broadcast_figures(title: str, ours: RunOutcome, others: Mapping[str, RunOutc
     yield Figure(f"{title}: devices and messages missing", missing, "", at_most(0))
 
 
-def _phase_figures(title: str, name: str, ours: PhaseOutcome, peer: PhaseOutcome | None) -> Iterator[Figure]:
+def _phase_figures(
+    title: str, name: str, ours: PhaseOutcome, peers: Mapping[str, PhaseOutcome]
+) -> Iterator[Figure]:
     def figure(
         what: str, value: Callable[[PhaseOutcome], float], unit: str, limit: float | None, note: str = ""
     ) -> Figure:
         target = None if limit is None else at_most(limit)
-        peers = {MOSQUITTO: value(peer)} if peer else {}
-        return Figure(f"{title}: {what}", value(ours), unit, target, peers, note)
+        beside = {peer: value(phase) for peer, phase in peers.items()}
+        return Figure(f"{title}: {what}", value(ours), unit, target, beside, note)
 
     if name != "quiet":
+        peer = peers.get(MOSQUITTO)
         is_compared = name in COMPARED_PHASES and not ours.missing
         limit = _TIMES_THE_PEER * peer.seconds if is_compared and peer and not peer.missing else None
         yield figure(

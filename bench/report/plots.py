@@ -10,7 +10,7 @@ from typing import Any
 import matplotlib as mpl
 from matplotlib.figure import Figure as Canvas
 
-from bench.brokers import NATS, PEERS
+from bench.brokers import HIVEMQ, NATS, PEERS
 from bench.figures import Bars, Percentiles, Plot, Result, Rounds, Timeline, number
 from bench.statistics import median, percentile
 
@@ -30,7 +30,7 @@ _STYLE: dict[Any, Any] = {
 }
 _OURS, _THEIRS, _TARGET, _MARK = "#1f6fb4", "#9aa5b1", "#c0392b", "#e8a33d"
 _CURVES = ("#1f6fb4", "#2ca089", "#8a63b5", "#7d8894")
-_PEERS = (*PEERS, NATS, "plain copy")
+_PEERS = (*PEERS, NATS, "plain copy", HIVEMQ)
 """Label prefixes of the peers' bars."""
 _SHARES = (0, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9, 99.95, 99.99)
 
