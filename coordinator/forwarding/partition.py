@@ -121,7 +121,6 @@ class ForwardedPartition:
     def tick(self, now: float) -> None:
         """Settle overflows, end the streams of lost nodes, and probe idle ones."""
         self._overflows.tick(now)
-        self.cursor.recent.tick(now, self.cursor.position)
         for stream in list(self._streams.values()):
             if now - stream.heard_at > STREAM_TIMEOUT:
                 self._close_stream(stream)

@@ -1,6 +1,7 @@
 """The latest records of one partition of `tbmq.msg.persisted`, by client. No I/O.
 
 A backlog is the store's part and the log's after it. Reading the latter from Kafka decodes every client's records.
+So records stay for as long as there is room, however far behind the sink is.
 """
 
 from __future__ import annotations
@@ -16,8 +17,6 @@ from contracts.persisted_record import Event, Message, memory_of
 
 MAX_BYTES = 16 << 20
 """For all partitions together."""
-_SECONDS = 30.0
-"""How long a record is kept at least, if there is room. A working sink is about two of its batches behind."""
 CLIENT_BYTES = 150
 """For a client id in a set."""
 _LIST_BYTES = 10_000  # charged at least, because each load looks into every distinct list
@@ -49,7 +48,7 @@ class RecentRecords:
         self.start = start
         """It has every record from this offset up to the cursor."""
         self._older, self._newer = _Half(), _Half()
-        self._newer_start, self._newer_until = start, 0.0
+        self._newer_start = start
         self._room = self._half = max_bytes // 2
         self._packing = bytearray()  # `encode` would leave up to half of each result's memory unused
 
@@ -78,12 +77,6 @@ class RecentRecords:
         messages.append(broadcast.message)
         self._charge(size + broadcast.message.memory_bytes, broadcast.message.offset)
 
-    def tick(self, now: float, position: int) -> None:
-        """Drop old records; `position` is the cursor's."""
-        if now >= self._newer_until:
-            self._newer_until = now + _SECONDS
-            self._drop_older(position)
-
     def of(self, client_id: str) -> list[Message | Event]:
         """A new list of one client's records."""
         found: list[Message | Event] = []
@@ -95,11 +88,8 @@ class RecentRecords:
     def _charge(self, size: int, offset: int) -> None:
         self._room -= size
         if self._room < 0:
-            self._drop_older(offset + 1)
-
-    def _drop_older(self, position: int) -> None:
-        self._older, self._newer, self._room = self._newer, _Half(), self._half
-        self.start, self._newer_start = self._newer_start, position
+            self._older, self._newer, self._room = self._newer, _Half(), self._half
+            self.start, self._newer_start = self._newer_start, offset + 1
 
 
 def _unpacked(record: Message | Event | bytes) -> Message | Event:

@@ -27,7 +27,7 @@ _MEMBERS = 5
 _SENSORS = 5_000
 _DEVICES, _DEVICES_PER_TICK = 500, 25
 _SINK_SECONDS, _ROLLOVER_SECONDS = 1.0, 5.0
-_WARM_UP_AT, _LAST_ROLLOVER_AT, _COUNT_AT = 30.0, 35.0, 42.5
+_WARM_UP_AT, _LAST_ROLLOVER_AT, _COUNT_AT = 30.0, 35.0, 102.5
 """Seconds since the cluster's start. The router then has all subscriptions, and periodic work has a fixed phase."""
 _MESSAGE_SECONDS, _FLEET_SECONDS = 4.0, 5.0
 
@@ -39,6 +39,7 @@ class _Scene:
         self.first, self.second = cluster.addresses.values()
         self.received = Counter()
         self.work = None
+        self.sink = cluster.components["sink"].process
         self._router = cluster.components["router"].process.router
 
     async def connect(self, gateway, client_id, *, is_persistent=False, will=None):
@@ -153,6 +154,16 @@ async def _arrival(scene):
     return await _count_fleet(scene, [partial(_join, scene, number) for number in range(_DEVICES)])
 
 
+async def _arrival_behind_the_sink(scene):
+    """The store lacks 5,000 messages of another device, which are over a minute old."""
+    scene.sink.freeze()
+    await scene.subscribe("subscriber", Subscription("readings/0", 1), is_persistent=True)
+    publisher = await scene.connect(scene.first, "publisher")
+    for _ in range(_BURSTS):
+        await asyncio.gather(*(publisher.publish("readings/0", _PAYLOAD, 1) for _ in range(_PAIRS * _BURST)))
+    return await _arrival(scene)
+
+
 async def _lost_link(scene):
     return await _count_fleet(scene, [partial(_drop, device) for device in await _joined_fleet(scene)])
 
@@ -171,6 +182,7 @@ OPERATIONS = {
     "A message to a share group": _to_a_group,
     "A message at persistent QoS 2": partial(_to_pairs, is_persistent=True, qos=2),
     "A device arrives": _arrival,
+    "It arrives while the sink is behind": _arrival_behind_the_sink,
     "Its link drops": _lost_link,
     "It returns unchanged": _return,
 }
