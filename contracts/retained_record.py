@@ -23,6 +23,8 @@ them may miss the live message.
 """
 SUBSCRIBED = "subscribed"
 """Header of a copy: `new` for a new subscription, `again` for a repeated one."""
+MOVED_TO = "moved-to"
+"""Header of a copy, before `subscribed`: the topic's present partition, if its message is from another."""
 COPIES = 2_000_000
 """Added to the source partition of a copy in a session's log. A copy is older than the records before it, and would
 otherwise be dropped as a duplicate.
@@ -105,11 +107,24 @@ def is_copy(source_partition: int) -> bool:
     return COPIES <= source_partition < _COPIES_END
 
 
-def encode_copy_headers(retained: RetainedRecord, filter: str, *, is_new: bool) -> h.Headers:
+def is_later(message: tuple[int, int], copy: tuple[int, int], moved_to: int | None) -> bool:
+    """Whether a message was published after a copy of its topic, given their positions in `tbmq.msg.all`.
+
+    Offsets compare only within a partition. If adding partitions has moved the topic since the copy was published,
+    all its messages in the partition `moved_to` are later.
+    """
+    partition, offset = message
+    return offset > copy[1] if partition == copy[0] else partition == moved_to
+
+
+def encode_copy_headers(
+    retained: RetainedRecord, filter: str, *, is_new: bool, moved_to: int | None = None
+) -> h.Headers:
     """The headers of a copy for one subscription, in the format of a routed record."""
     topic, id, matched = ROUTED_HEADERS
     return [
         *publish_record.encode_headers(retained.record),
+        *([] if moved_to is None else [(MOVED_TO, b"%d" % moved_to)]),
         (SUBSCRIBED, _NEW if is_new else _AGAIN),
         (topic, retained.topic.encode()),
         (id, encode_id(COPIES + retained.partition, retained.offset)),
@@ -127,12 +142,17 @@ class CopyOf:
     """Its offset there."""
     is_new: bool
     """Whether the subscription was new, in which case it gets no messages published before the copy."""
+    moved_to: int | None = None
+    """As in `is_later`."""
 
 
 def decode_copy(source_partition: int, source_offset: int, headers: RecordHeaders) -> CopyOf:
     """The origin of a record for which `is_copy` holds. The source position comes from its `id` header."""
     is_new = len(headers) >= 4 and headers[-4] == (SUBSCRIBED, _NEW)
-    return CopyOf(source_partition - COPIES, source_offset, is_new)
+    moved_to = None
+    if len(headers) >= 5 and headers[-5][0] == MOVED_TO:
+        moved_to = h.number(MOVED_TO, headers[-5][1], _COPIES_END - COPIES)
+    return CopyOf(source_partition - COPIES, source_offset, is_new, moved_to)
 
 
 def _offsets(text: bytes | None) -> tuple[int, ...]:

@@ -46,6 +46,8 @@ class RetainedCopy(msgspec.Struct, frozen=True, array_like=True):
     offset: int
     """The position of its publish in `tbmq.msg.all`."""
     properties: MessageProperties | None
+    moved_to: int | None = None
+    """The topic's present partition, if that is another."""
 
 
 class RetainedPage(Event, frozen=True):

@@ -8,6 +8,7 @@ from enum import Enum, auto
 from itertools import chain, islice, takewhile
 
 from contracts.link.retained import ReadRetained, RetainedFilter, Snapshot
+from contracts.ordering import TopicPartitioner
 from contracts.publish_record import NO_PROPERTIES, property_headers
 from contracts.record_sizes import record_bytes
 from contracts.retained_view import Retained, RetainedView
@@ -33,8 +34,16 @@ class RetainedCursor:
     its turn, because its successor is delivered live.
     """
 
-    def __init__(self, view: RetainedView, query: ReadRetained, snapshot: Snapshot, path: CopyPath) -> None:
+    def __init__(
+        self,
+        view: RetainedView,
+        partitioner: TopicPartitioner,
+        query: ReadRetained,
+        snapshot: Snapshot,
+        path: CopyPath,
+    ) -> None:
         """Select the copies that take one path."""
+        self._partitioner = partitioner
         self._view, self._query, self._snapshot, self._path = view, query, snapshot, path
         self._skips_replaced = False
         filters = [one for one in query.filters if path is CopyPath.PAGED or path in _log_paths(one)]
@@ -59,6 +68,13 @@ class RetainedCursor:
             else:
                 self._walks.popleft()
         return self._head
+
+    def moved_to(self, retained: Retained) -> int | None:
+        """The present partition of a message's topic, if adding partitions has changed it."""
+        if self._partitioner.partitions == 1:
+            return None
+        partition = self._partitioner.partition(retained.topic.encode())
+        return None if partition == retained.partition else partition
 
     def advance(self) -> None:
         """Consume the copy that `peek` returned."""

@@ -17,6 +17,7 @@ from contracts.link.retained import (
     Snapshot,
     filter_weight,
 )
+from contracts.ordering import TopicPartitioner
 from contracts.publish_record import NO_PROPERTIES
 from contracts.retained_view import RetainedView
 from coordinator.retained.cursor import CopyPath, RetainedCursor, copy_bytes
@@ -35,6 +36,7 @@ class ReadSources:
     """What the reads of all edges share."""
 
     view: RetainedView
+    partitioner: TopicPartitioner
     snapshot: Callable[[], Snapshot]
     after_barrier: Callable[[Callable[[], None]], None]
     recent: RecentSubscriptions
@@ -120,13 +122,14 @@ class PeerReads:
 
     def _start(self, query: ReadRetained, answer: Answer) -> None:
         sources, snapshot, queued = self._sources, query.restart_at, {}
+        cursor_of = partial(RetainedCursor, sources.view, sources.partitioner)
         if snapshot is None:
             snapshot = sources.snapshot()
             sources.recent.watch(query.filters, partial(self._missed, query.read_id))
             for path in (CopyPath.QUEUED, CopyPath.ORDERED) if query.is_persistent else ():
-                if not (cursor := RetainedCursor(sources.view, query, snapshot, path)).is_done:
+                if not (cursor := cursor_of(query, snapshot, path)).is_done:
                     queued[path] = cursor
-        paged = RetainedCursor(sources.view, query, snapshot, CopyPath.PAGED)
+        paged = cursor_of(query, snapshot, CopyPath.PAGED)
         weight = sum(filter_weight(one.filter) for one in query.filters)
         read = self._busy[query.read_id] = _Read(query.read_id, snapshot, paged, queued, weight, answer)
         for path, cursor in list(queued.items()):
@@ -193,8 +196,9 @@ def _fill(
         qos = min(retained.qos, wanted.qos)
         properties = None if retained.properties is NO_PROPERTIES else retained.properties
         position = retained.partition, retained.offset
+        moved_to = cursor.moved_to(retained)
         copies.append(
-            RetainedCopy(wanted.index, retained.topic, retained.payload, qos, *position, properties)
+            RetainedCopy(wanted.index, retained.topic, retained.payload, qos, *position, properties, moved_to)
         )
         cursor.advance()
     if found is None and not cursor.is_done:

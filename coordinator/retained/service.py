@@ -58,7 +58,9 @@ class RetainedService:
         self._barrier = LogBarrier(context.kafka, topic, partitions, self._tail, _call_each)
         queued = QueuedCopies(context.topics, context.appender, counters)
         ordered = OrderedCopies(context.kafka, context.topics, queued)
-        self._sources = ReadSources(self.view, self._snapshot, self._barrier.enter, recent, queued, ordered)
+        self._sources = ReadSources(
+            self.view, context.partitioner, self._snapshot, self._barrier.enter, recent, queued, ordered
+        )
         self._reads: dict[Peer, PeerReads] = {}
         services.on_request(
             PrepareRetainedRead, lambda peer, request: self._of(peer).prepare(request.read_id)

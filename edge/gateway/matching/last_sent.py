@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from contracts.persisted_record import Message
-from contracts.retained_record import decode_copy, is_copy
+from contracts.retained_record import CopyOf, decode_copy, is_copy, is_later
 from contracts.session_event import SentValue
 from contracts.wall_clock import epoch_ms
 from edge.gateway.matching.history import IN_TRANSIT_MS
@@ -38,6 +38,13 @@ class _Sent:
     """As in `SentValue`."""
     subscribes: int = 0
     """How many repeated SUBSCRIBEs of this connection preceded `retained`."""
+
+    def replaces(self, copy: CopyOf, filter: str) -> bool:
+        """Whether a later value than this copy was sent."""
+        offset = max(self.retained, self.floors.get(filter, -1))
+        if offset < 0:
+            return False
+        return is_later((self.partition, offset), (copy.partition, copy.offset), copy.moved_to)
 
 
 class LastSent:
@@ -122,15 +129,16 @@ class LastSent:
         copy = decode_copy(message.source_partition, message.source_offset, message.headers)
         may_race = copy.is_new and not subscription.is_newer_than(copy.partition, copy.offset)
         needs_floor = may_race or (copy.is_new and had_filter)
-        if not needs_floor and message.topic not in self._sent:
+        sent = self._sent.get(message.topic)
+        if sent is None and not needs_floor:
             return False  # a large read must not evict the topics that do race
-        sent = self._entry(message.topic, copy.partition)
-        if max(sent.retained, sent.floors.get(message.filter, -1)) > copy.offset:
+        if sent is not None and sent.replaces(copy, message.filter):
             if (repeated := self._repeated.get(message.filter)) and not copy.is_new:
                 number, on_outdated = repeated
                 if sent.subscribes < number:
                     on_outdated(message.topic)
             return True
+        sent = self._entry(message.topic, copy.partition)
         if needs_floor:
             sent.floors[message.filter], sent.at_ms, sent.publisher = copy.offset, epoch_ms(), publisher
         # What the client received before it made this subscription does not replace the copy [MQTT-3.3.1-9].

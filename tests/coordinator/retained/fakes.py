@@ -7,6 +7,7 @@ from unittest.mock import patch
 from configuration.sections.node import CoordinatorSection
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
 from coordinator.retained import ordered_copies, service
@@ -85,7 +86,7 @@ class FakeTail:
 
 
 class FakeCoordinator:
-    def __init__(self, log=()):
+    def __init__(self, log=(), partitions=1):
         topics = KafkaTopics()
         self.services, self.appender, self.counters = Services(), FakeAppender(), Counters()
         self.publish_appender = self.appender
@@ -97,6 +98,7 @@ class FakeCoordinator:
             reader=None,
             topics=topics,
             partitions={topics.retained: 1},
+            partitioner=TopicPartitioner(DEFAULT_RULES, partitions),
         )
         self.router = FakeRouter()
         with (

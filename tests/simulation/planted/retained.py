@@ -94,6 +94,20 @@ FAULTS = {
         needs=[{"value_bursts"}],
         seed=13,
     ),
+    "unmarked-moved-copy": PlantedFault(
+        invariant="I9",
+        description="A copy does not say that adding partitions has moved its topic, so it can follow a newer value.",
+        edits=[
+            Edit(
+                "coordinator.retained.cursor:RetainedCursor.moved_to",
+                "self._partitioner.partitions == 1",
+                "True",
+            )
+        ],
+        violates={Guarantee.RETAINED},
+        needs=[{"racing_values"}, {"grow"}],
+        seed=70278,
+    ),
     "copy-ahead-of-router": PlantedFault(
         invariant="I9",
         description="Fixed in 0.5.0: subscribing again delivers a value ahead of older messages (`OrderedCopies`).",

@@ -122,7 +122,15 @@ class Copies:
             predates = move.on_downlink(subscription).is_newer_than
             others = {name: move.on_downlink(other) for name, other in others.items()}
         decision = self._order.decide(
-            kind, connection, lookup.since, lookup.filter, copy.topic, *position, predates, others
+            kind,
+            connection,
+            lookup.since,
+            lookup.filter,
+            copy.topic,
+            *position,
+            predates,
+            others,
+            copy.moved_to,
         )
         if decision is Decision.WAIT:
             self._awaits_downlink = True

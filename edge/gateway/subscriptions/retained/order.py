@@ -20,6 +20,7 @@ from functools import partial
 from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
+from contracts.retained_record import is_later
 from edge.gateway.matching.local import Subscription
 
 Subscriber = TypeVar("Subscriber")
@@ -55,6 +56,10 @@ class _Live:
     partition: int
     offset: int
     tick: int
+
+    def is_after(self, partition: int, offset: int, moved_to: int | None) -> bool:
+        """Whether it was published after the copy at this position."""
+        return is_later((self.partition, self.offset), (partition, offset), moved_to)
 
 
 class _Pin:
@@ -152,6 +157,7 @@ class LiveOrder(Generic[Subscriber]):
         offset: int,
         predates: Callable[[int, int], bool] = lambda _partition, _offset: False,
         others: Mapping[str, Subscription] | None = None,
+        moved_to: int | None = None,
     ) -> Decision:
         """What to do with a copy.
 
@@ -165,30 +171,29 @@ class LiveOrder(Generic[Subscriber]):
             offset: Its offset there.
             predates: Whether a partition and offset predate the subscription, which did not receive that message.
             others: The subscriber's other subscriptions that match the topic.
+            moved_to: The topic's present partition, if that is another.
         """
         must_follow_downlink = kind is not Kind.NEW
         for name, other in (others or {}).items():
             live = self._live.get((name, topic))
             if (
                 live
-                and live.partition == partition
-                and live.offset > offset
-                and not other.is_newer_than(partition, live.offset)
+                and live.is_after(partition, offset, moved_to)
+                and not other.is_newer_than(live.partition, live.offset)
             ):
                 return Decision.SKIP
             must_follow_downlink |= not other.is_newer_than(partition, offset)
         live = self._live.get((filter, topic))
         if live is None and (pin := self._pins.get((filter, topic))) is not None:
             live = pin.evicted
-        if live is not None and live.partition == partition and not predates(partition, live.offset):
-            if kind is Kind.AGAIN and live.offset == offset:
+        if live is not None and not predates(live.partition, live.offset):
+            is_same = (live.partition, live.offset) == (partition, offset)
+            if kind is Kind.AGAIN and is_same:
                 return Decision.SEND
-            if live.offset >= offset and (kind is Kind.AGAIN or live.tick > since):
+            is_covered = is_same or live.is_after(partition, offset, moved_to)
+            if is_covered and (kind is Kind.AGAIN or live.tick > since):
                 return Decision.SKIP
         has_passed = self._reached.get(partition, -1) > offset
-        if live is not None and live.partition != partition and live.tick > since:
-            # The cluster has grown. If the copy were the newer one, it would arrive live and replace `live`.
-            return Decision.SKIP if has_passed else Decision.WAIT
         if not must_follow_downlink or has_passed or self._is_below(subscriber, topic, partition, offset):
             return Decision.SEND
         return Decision.WAIT

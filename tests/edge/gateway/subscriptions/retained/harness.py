@@ -40,8 +40,8 @@ class Client(FakeConnection):
 
 
 class Setting:
-    def __init__(self, count=0, *, receive_maximum=10, is_remote=False):
-        self.client, self.coordinator = Client(receive_maximum), FakeCoordinator()
+    def __init__(self, count=0, *, receive_maximum=10, is_remote=False, partitions=1):
+        self.client, self.coordinator = Client(receive_maximum), FakeCoordinator(partitions=partitions)
         self.link = FakeLink(self.coordinator.services, is_remote=is_remote)
         self.local, self.counters = LocalSubscriptions(), Counters()
         self.acknowledged, self.probes = [], []

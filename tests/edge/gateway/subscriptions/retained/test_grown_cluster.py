@@ -1,0 +1,54 @@
+"""Adding partitions has moved a topic. Its copies and live messages keep their order, whatever their offsets."""
+
+import pytest
+from msgspec.structs import replace
+
+from contracts.partitioner import partition_of
+from contracts.persisted_record import decode
+from contracts.publish_record import PublishRecord
+from contracts.retained_record import RetainedRecord
+from edge.gateway.matching.last_sent import LastSent
+from tests.edge.gateway.matching.test_last_sent import held, live
+from tests.edge.gateway.subscriptions.retained.harness import Setting
+
+TOPIC, PARTITIONS = "t/a", 5
+BEFORE, AFTER = (0, 600), (partition_of(TOPIC.encode(), PARTITIONS), 0)
+"""The positions of its last message before the growth, and of its first one afterwards."""
+
+either_order = pytest.mark.parametrize(
+    ("retained_at", "live_at", "expected"),
+    [(BEFORE, AFTER, []), (AFTER, BEFORE, [1])],
+    ids=["older", "newer"],
+)
+
+
+def retain(here, position):
+    here.coordinator.append(RetainedRecord(PublishRecord(TOPIC, b"1", "p", qos=1), *position, (1 << 30,)))
+
+
+@either_order
+@pytest.mark.parametrize("live_filter", ["t/#", "t/+"], ids=["repeated", "overlapping"])
+async def test_only_a_newer_copy_follows_a_live_message(retained_at, live_at, expected, live_filter):
+    here = Setting(partitions=PARTITIONS)
+    await here.subscribed(live_filter)
+    retain(here, retained_at)
+    here.order.admit(*live_at, live_filter, TOPIC, True, {})
+    for partition, offset in (BEFORE, AFTER):
+        here.order.reached(partition, offset + 1)
+    assert await here.subscribed("t/#") == expected
+
+
+@either_order
+@pytest.mark.parametrize("is_repeated", [False, True])
+async def test_so_it_is_in_a_persistent_sessions_log(retained_at, live_at, expected, is_repeated):
+    here = Setting(partitions=PARTITIONS)
+    await here.subscribed("t/#" if is_repeated else "t/+")
+    retain(here, retained_at)
+    here.client.is_persistent = True
+    await here.begin("t/#")
+    [(_, value, headers)] = here.coordinator.appender.appended
+    last_sent = LastSent()
+    message = replace(live(live_at[1], TOPIC), source_partition=live_at[0])
+    assert not last_sent.is_behind(message, held("t/#"), retain=True)
+    copy = decode(0, b"c", value, headers)
+    assert ([] if last_sent.is_behind(copy, held("t/#")) else [int(copy.value)]) == expected
