@@ -21,8 +21,12 @@ from kafkaio.topics import TopicRejectedError, in_requests
 from sluicemq.kafka.connection import Kafka, resolve
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 
-RETRY_SECONDS = 60.0
-"""Long enough for a busy cluster to notice a failed broker and to elect a controller and leaders."""
+RETRY_SECONDS = 120.0
+"""Long enough for a busy cluster to notice a failed broker and to elect a controller and leaders.
+
+Even after that, each broker forwards its next request to the old controller. If that is frozen, the broker waits for
+`controller.socket.timeout.ms`, by default 30 s, and a retry may choose another broker that has yet to do so.
+"""
 _PAUSE = 0.1
 _REASSIGNMENT_POLL = 0.5
 

@@ -50,6 +50,21 @@ def test_permanent_failures_are_raised(client, monkeypatch, error, seconds, rais
     assert client.list_partition_offsets.call_count == 1
 
 
+def test_a_request_outlasts_brokers_that_forward_it_to_a_frozen_controller(client, monkeypatch):
+    """It goes to the frozen broker twice, and then to each of the other two until that gives up after 30 s."""
+    clock = Mock(**{"monotonic.return_value": 0.0})
+    monkeypatch.setattr(topic_admin, "time", clock)
+
+    def create_topics(*_arguments, **_options):
+        if clock.monotonic() < 20 + 2 * 30:
+            clock.monotonic.return_value += 10
+            raise errors.RequestTimedOutError
+        return {"topics": [{"name": "a", "error_code": 0, "replication_factor": 3}]}
+
+    client.create_topics = create_topics
+    assert topic_admin.TopicAdmin("fake:1", 1).validate("a") == (3, {})
+
+
 def test_a_missing_temporary_folder_is_not_blamed_on_kafka(monkeypatch, tmp_path):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "missing"))
     monkeypatch.setattr(topic_admin, "RETRY_SECONDS", 0)
