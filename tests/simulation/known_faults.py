@@ -46,6 +46,28 @@ def _is_overtaken_through_an_offline_edge(scenario, run, violation):
     return spooled_by is not None and spooled_by not in older.sent_through
 
 
+def _follows_half_a_queue(_scenario, run, violation):
+    subscribe = re.search(r"is missing for the SUBSCRIBE of (\S+) at ([\d.]+) s", violation.text)
+    if subscribe is None:
+        return False
+    history, value = run.history, _published(run, message_in(violation.text))
+    client, asked_at = subscribe[1], float(subscribe[2]) - 0.05  # The text has rounded it.
+    session = next(
+        (each for each in history.sessions if each.client == client and each.ended_at > asked_at), None
+    )
+    ahead = []
+    for arrival in session.arrivals if session else ():
+        message = history.published[arrival.topic][arrival.number]
+        if arrival.at < asked_at:
+            continue
+        if not arrival.retain:
+            ahead.append((arrival.at, message))
+        elif message is value:
+            waiting = sum(live.acknowledged_at < ahead[0][0] for _, live in ahead)
+            return 2 * waiting >= history.limits.queued
+    return False
+
+
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
@@ -54,7 +76,7 @@ def _published(run, name):
 KNOWN_FAULTS = {
     "late-qos-0": KnownFault(
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
-        (12381,),
+        (70321,),
         _is_qos_0_held_up_by_its_node,
     ),
     "uplink-waits-for-router": KnownFault(
@@ -66,6 +88,12 @@ KNOWN_FAULTS = {
         "While no coordinator runs, a publisher that moves to a spooling edge overtakes its earlier messages.",
         (),  # It is rare. Seed 5341 finds it at commit bad647dd.
         _is_overtaken_through_an_offline_edge,
+    ),
+    "half-queue-unseen": KnownFault(
+        "Live messages fill half of a queue and pass a retained copy. The verdict allows that, but counts only those "
+        "that some client has received by then, and a slow reader may be the only one.",
+        (191,),
+        _follows_half_a_queue,
     ),
 }
 

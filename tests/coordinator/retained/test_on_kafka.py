@@ -13,6 +13,7 @@ from confluent_kafka import Message, TopicPartition
 
 from configuration.sections.node import CoordinatorSection
 from contracts import publish_record, retained_record
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.partitioner import partition_of
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
@@ -57,6 +58,7 @@ class Node:
             reader=SharedReader(cluster.kafka, "state", STATE_SETTINGS),
             topics=cluster.topics,
             partitions={cluster.topics.retained: PARTITIONS},
+            partitioner=TopicPartitioner(DEFAULT_RULES, 1),
             appender=self.appender,
             publish_appender=self.appender,
             counters=self.counters,
