@@ -215,7 +215,10 @@ class TestOnTwoGateways(SharedGateways):
                 name, topic = unique("wt"), unique("wt")
                 await join(two[0], name, expiry, will=delayed(topic, 1))
                 await join(address, name, expiry)
-                await asyncio.sleep(1.5 if expiry else 0.0)
+                if expected:  # The grant's commit marker can precede the will's.
+                    await eventually(partial(watch.values, topic), "the will")
+                else:
+                    await asyncio.sleep(1.5)
                 assert watch.values(topic) == expected
 
 
