@@ -7,7 +7,7 @@ from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import DEFAULT_RULES, OrderingRules
-from contracts.record_format import Sharing
+from contracts.record_format import newest_format
 from kafkaio.ordering import propose_rules, read_rules
 from kafkaio.settings_log import SettingsLog
 
@@ -34,7 +34,7 @@ def establish_rules(
     if shared.keys().isdisjoint(admin.names()):
         created = administration.create([states], replication_factor)
         propose_rules(admin.connection, names, wanted or DEFAULT_RULES)
-        SettingsLog(admin.connection, names).propose([Sharing().recorded_by("the cluster's creation")])
+        SettingsLog(admin.connection, names).propose(newest_format("the cluster's creation"))
     if wanted is not None:
         exists = created or names.states in admin.names()
         require_rules(read_rules(admin.connection, names) if exists else OrderingRules(), wanted)

@@ -1,7 +1,9 @@
-"""The versions of the persisted log and the session store, and which of them a cluster writes.
+"""The versions of the Kafka records and the session store, and which of them a cluster writes.
 
 Version 2 has a broadcast once: in a record for a list of recipients, and in a body that their stored entries share.
-Readers of version 1 skip such records, so a cluster writes them only once it has recorded `FORMAT`.
+Version 3 has an ordinary will in its session's record, instead of a record of its own.
+
+Older readers would miss those messages and wills, so a cluster writes a version only once it has recorded its setting.
 """
 
 from __future__ import annotations
@@ -13,9 +15,10 @@ import msgspec
 
 from contracts.cluster_settings import RecordedSetting, RecordedSettings
 
-NEWEST_FORMAT = 2
+NEWEST_FORMAT = 3
 FORMAT = "format-2"
-"""The name of the recorded setting. Its value is a `Sharing` in JSON."""
+"""The name of version 2's recorded setting. Its value is a `Sharing` in JSON."""
+_FORMAT_3 = "format-3"
 
 
 class Sharing(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -52,3 +55,15 @@ def sharing_in(settings: RecordedSettings) -> Sharing | None:
         with suppress(ValueError):
             return Sharing.parse(recorded.value)
     return None
+
+
+def format_in(settings: RecordedSettings) -> int:
+    """The version that a cluster writes."""
+    if sharing_in(settings) is None:
+        return 1
+    return 2 if settings.get(_FORMAT_3) is None else 3
+
+
+def newest_format(author: str, sharing: Sharing | None = None) -> list[RecordedSetting]:
+    """The settings that make a cluster write `NEWEST_FORMAT`."""
+    return [(sharing or Sharing()).recorded_by(author), RecordedSetting(_FORMAT_3, "{}", author)]

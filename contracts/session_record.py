@@ -2,7 +2,7 @@
 
 All records of a client are in the partition of its client id, and only that partition's owner writes them. The keys:
 
-* client id: the session.
+* client id: the session. In format 3, its headers have its connection's will, unless that is large.
 * client id + U+0000 + filter: a subscription.
 * client id + U+0000 + U+0000, followed by `q2:<packet id>` for an inbound QoS 2 exchange, `will:<connection>` for a
   will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, `return:<name>` for
@@ -130,7 +130,7 @@ _RECORD_TYPES: dict[type, type[SessionPart]] = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class SessionRecord:
     """One client's session."""
 
@@ -177,6 +177,8 @@ class SessionRecord:
     has_returned: bool = False
     """Whether it is offline, and has nothing more to return to share groups."""
     history: StoredHistory | None = None
+    will: Will | None = field(default=None, metadata=IN_HEADERS)
+    """That of its connection, if it has no record of its own."""
 
     @property
     def expires_at_ms(self) -> int | None:
@@ -256,7 +258,8 @@ def encode(record: SessionRecord | SessionPart) -> bytes:
 
 def headers_of(record: SessionRecord | SessionPart | None) -> Headers:
     """The headers of a record: those of a will."""
-    return will_record.encode(record.will) if isinstance(record, StoredWill) else []
+    will = record.will if isinstance(record, StoredWill | SessionRecord) else None
+    return [] if will is None else will_record.encode(will)
 
 
 def decode(
@@ -269,7 +272,8 @@ def decode(
     """
     _, part = decode_key(key)
     if part is None:
-        return decode_session(value)
+        session, will = decode_session(value), will_record.decode(headers)
+        return session if will is None else replace(session, will=will)
     try:
         fields: dict[str, Any] = json_text.load(value)
         if isinstance(part, WillPart):

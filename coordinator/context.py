@@ -9,7 +9,6 @@ from functools import partial
 
 from contracts.kafka_topics import parse_topic_properties
 from contracts.ordering import TopicPartitioner
-from contracts.record_format import sharing_in
 from contracts.record_sizes import RECORD_LIMIT, packet_limit
 from coordinator.config import CoordinatorConfig
 from coordinator.logs import Logs
@@ -47,7 +46,7 @@ class CoordinatorContext:
         self.partitions = partitions
         """Partition counts by Kafka topic."""
         self.settings_log = SettingsLog(self.kafka, self.topics).read()
-        self.format = FormatWatch(self.kafka, self.topics, sharing_in(self.settings_log.settings))
+        self.format = FormatWatch(self.kafka, self.topics, self.settings_log.settings)
         self.partitioner = TopicPartitioner(self.settings_log.rules, partitions[self.topics.publishes])
         limits = topic_setting(self.kafka, [self.topics.publishes], RECORD_LIMIT)
         self.max_packet_size = packet_limit(int(limits.get(self.topics.publishes, 0)))

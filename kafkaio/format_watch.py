@@ -1,12 +1,13 @@
-"""Tells a running component when its cluster begins to write format 2 (`contracts.record_format`)."""
+"""Tells a running component when its cluster begins to write a newer format (`contracts.record_format`)."""
 
 from __future__ import annotations
 
 import logging
 import threading
 
+from contracts.cluster_settings import RecordedSettings
 from contracts.kafka_topics import KafkaTopics
-from contracts.record_format import Sharing, sharing_in
+from contracts.record_format import NEWEST_FORMAT, Sharing, format_in, sharing_in
 from kafkaio.settings_log import SettingsLog
 from sluicemq.kafka.connection import Kafka
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
@@ -19,18 +20,21 @@ _INTERVAL = 10.0  # seconds; only a cluster in the middle of an upgrade is asked
 class FormatWatch:
     """Format 1 is always safe to write, so nothing waits for the answer."""
 
-    def __init__(self, kafka: Kafka, topics: KafkaTopics, known: Sharing | None = None) -> None:
-        self._sharing = known
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, known: RecordedSettings | None = None) -> None:
+        known = known or RecordedSettings()
+        self.number = format_in(known)
+        """The format that the cluster is known to write. Any thread may read it."""
+        self._sharing = sharing_in(known)
         self._log = SettingsLog(kafka, topics)
         self._stopping = threading.Event()
 
     def sharing(self) -> Sharing | None:
-        """None until the step is known to be taken. Any thread may call it."""
+        """None until format 2 is known to be allowed. Any thread may call it."""
         return self._sharing
 
     def start(self) -> None:
-        """Ask in a thread, now and then again, until the step is taken."""
-        if self._sharing is None:
+        """Ask in a thread, now and then again, until the cluster writes the newest format."""
+        if self.number < NEWEST_FORMAT:
             threading.Thread(target=self._run, name="format-watch", daemon=True).start()
 
     def stop(self) -> None:
@@ -41,12 +45,14 @@ class FormatWatch:
         has_warned = False
         while True:
             try:
-                self._sharing = sharing_in(self._log.read().settings)
+                settings = self._log.read().settings
+                self._sharing = sharing_in(settings)
+                self.number = format_in(settings)
             except KafkaAccessError as error:
-                if not has_warned:
+                if not has_warned and self._sharing is None:
                     log.warning("Broadcasts are copied for each device. %s", error)
                 has_warned = True
             except KafkaNotReadyError as error:
                 log.debug("%s", error)  # the health checks report an outage
-            if self._sharing is not None or self._stopping.wait(_INTERVAL):
+            if self.number == NEWEST_FORMAT or self._stopping.wait(_INTERVAL):
                 return

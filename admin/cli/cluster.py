@@ -23,7 +23,7 @@ from configuration.catalog import SETTINGS
 from configuration.cluster_settings import COMPARED, parse_client_type
 from configuration.model import Source, upper_case_environment
 from contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
-from contracts.record_format import NEWEST_FORMAT, Sharing, sharing_in
+from contracts.record_format import NEWEST_FORMAT, format_in, newest_format, sharing_in
 from contracts.state_record import SESSION_SINK, sink_key
 from kafkaio.agreement import Agreement
 from kafkaio.settings_evidence import Evidence
@@ -116,16 +116,16 @@ def set_setting(
 def upgrade(
     kafka: KafkaServers = None, kafka_config: KafkaConfig = None, topic_prefix: TopicPrefix = DEFAULT_PREFIX
 ) -> None:
-    """Finish an upgrade: from now on, store a broadcast once instead of once for each device.
+    """Finish an upgrade: from now on, write the newest format, which needs fewer records.
 
-    Releases before 0.5.0 skip such messages, so this is refused while one of their gateways, coordinators, routers or
-    session sinks runs. No restart is needed. It cannot be undone, except by a backup and a restore.
+    Older releases would miss messages or wills in it, so this is refused while one of their gateways, coordinators,
+    routers or session sinks runs. No restart is needed. It cannot be undone, except by a backup and a restore.
     """
     topics = topic_names(topic_prefix)
     connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
     with admin_errors():
         log = SettingsLog(connection, topics).read()
-        if sharing_in(log.settings) is not None:
+        if format_in(log.settings) == NEWEST_FORMAT:
             out.print(f"The cluster already writes format {NEWEST_FORMAT}.")
             return
         old = old_components(StateView.of(log.reports()))
@@ -140,7 +140,8 @@ def upgrade(
             " `sluicemq status` tells how to remove a component that no longer exists."
         )
     with outcomes.recorded(f"Upgraded the cluster to format {NEWEST_FORMAT}"), admin_errors():
-        Agreement(log).change(Sharing().recorded_by("`sluicemq cluster upgrade`"))
+        for setting in newest_format("`sluicemq cluster upgrade`", sharing_in(log.settings)):
+            Agreement(log).change(setting)
     out.print(
         f"The cluster writes format {NEWEST_FORMAT} within a minute. Do not start an older release on it."
     )

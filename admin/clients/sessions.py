@@ -11,7 +11,7 @@ import msgspec
 
 from admin.clients.names import SortedNames
 from admin.clients.search import matcher
-from contracts import session_record
+from contracts import session_record, will_record
 from contracts.application_progress import Progress, offsets_of
 from contracts.session_record import (
     CONNECTED,
@@ -20,6 +20,7 @@ from contracts.session_record import (
     StoredWill,
     WillPart,
 )
+from contracts.will_record import Will
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import QOS, RETAIN
 
@@ -43,6 +44,8 @@ class _Row(msgspec.Struct, gc=False):
     clean_start: bool = False
     is_cleared: bool = False
     credentials: str = ""
+    will: Will | None = None
+    """From the record's headers, as `_summary` leaves it."""
 
     def record(self) -> SessionRecord:
         return SessionRecord(boot="", **msgspec.structs.asdict(self))
@@ -115,7 +118,7 @@ class SessionsView:
         if isinstance(part, str | int):
             return  # subscriptions have their own view, and inbound QoS 2 state is not shown
         if part is None:
-            self._put(client_id, None if value is None else _decode(value))
+            self._put(client_id, None if value is None else _decode(value, headers))
             return
         record = None if value is None else session_record.decode(key, value, headers)
         if part is Part.PROGRESS:
@@ -137,8 +140,11 @@ class SessionsView:
 
     def will(self, client_id: str) -> StoredWill | None:
         """The client's current or pending will, with the payload replaced by its size."""
-        session, wills = self._sessions.get(client_id), self._wills.get(client_id, {})
-        return None if session is None else wills.get(session.connection)
+        if (session := self._sessions.get(client_id)) is None:
+            return None
+        if session.will is not None:
+            return StoredWill(session.connection, session.will)
+        return self._wills.get(client_id, {}).get(session.connection)
 
     def find(
         self, query: ClientQuery, offset: int, limit: int
@@ -198,18 +204,23 @@ class SessionsView:
         wills = self._wills.setdefault(client_id, {})
         wills.pop(connection, None)
         if kept is not None:
-            # The API shows only the payload's size and no properties.
-            size = str(len(kept.will.payload)).encode()
-            headers = tuple(one for one in kept.will.headers if one[0] in (QOS, RETAIN))
-            wills[connection] = replace(kept, will=replace(kept.will, payload=size, headers=headers))
+            wills[connection] = replace(kept, will=_summary(kept.will))
         elif not wills:
             del self._wills[client_id]
 
 
-def _decode(value: bytes) -> _Row:
+def _summary(will: Will) -> Will:
+    """The API shows only the payload's size and no properties."""
+    headers = tuple(header for header in will.headers if header[0] in (QOS, RETAIN))
+    return Will(will.topic, str(len(will.payload)).encode(), headers, will.delay)
+
+
+def _decode(value: bytes, headers: Sequence[tuple[str, bytes | None]]) -> _Row:
     try:
         row = _ROWS.decode(value)
     except (ValueError, RecursionError):
         raise RecordError(session_record.MALFORMED) from None
     row.state, row.node, row.client_type = map(sys.intern, (row.state, row.node, row.client_type))
+    will = will_record.decode(headers)
+    row.will = None if will is None else _summary(will)
     return row

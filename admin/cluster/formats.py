@@ -1,4 +1,4 @@
-"""Which components keep a cluster from writing format 2 (`contracts.record_format`); pure."""
+"""Which components keep a cluster from writing the newest format (`contracts.record_format`); pure."""
 
 from __future__ import annotations
 
@@ -6,27 +6,25 @@ from collections.abc import Iterator
 
 from admin.cluster.states import ALIVE, STOPPED, StateView
 from admin.formatting import node_kind
-from contracts.record_format import NEWEST_FORMAT, sharing_in
+from contracts.record_format import NEWEST_FORMAT, format_in
 from contracts.state_record import EDGE, SESSION_SINK
 
 
-def old_components(view: StateView) -> dict[str, str]:
-    """The liveness by name of those that know only format 1, unless they have stopped. A frozen one may resume."""
-    return {name: liveness for name, format, liveness in _components(view) if format < NEWEST_FORMAT}
+def old_components(view: StateView, needed: int = NEWEST_FORMAT) -> dict[str, str]:
+    """The liveness by name of those that do not know a format, unless they have stopped. A frozen one may resume."""
+    return {name: liveness for name, format, liveness in _components(view) if format < needed}
 
 
 def format_problem(view: StateView) -> str | None:
     """The rest of a sentence about the cluster, if an operator has to act."""
-    old = old_components(view)
-    if sharing_in(view.settings) is None:
-        if old or not any(_components(view)):
-            return None
-        return "still copies a broadcast for each device: finish its upgrade with `sluicemq cluster upgrade`"
-    if running := [name for name, liveness in old.items() if liveness == ALIVE]:
+    written = format_in(view.settings)
+    if running := [name for name, liveness in old_components(view, written).items() if liveness == ALIVE]:
         return (
             f"writes records that an older release skips, so messages are lost: upgrade {', '.join(running)}"
         )
-    return None
+    if written == NEWEST_FORMAT or old_components(view) or not any(_components(view)):
+        return None
+    return f"still writes format {written}: finish its upgrade with `sluicemq cluster upgrade`"
 
 
 def _components(view: StateView) -> Iterator[tuple[str, int, str]]:

@@ -13,7 +13,7 @@ from configuration.catalog import SETTINGS
 from configuration.cluster_settings import CLIENT_TYPES, parse_client_type
 from configuration.model import upper_case_environment
 from contracts.cluster_settings import STORE, RecordedSetting
-from contracts.record_format import NEWEST_FORMAT, Sharing, sharing_in
+from contracts.record_format import NEWEST_FORMAT, Sharing, format_in, newest_format, sharing_in
 from contracts.state_record import EDGE, GatewayState, unresponsive_after
 from contracts.wall_clock import epoch_ms
 from kafkaio.agreement import Agreement
@@ -51,7 +51,8 @@ def record_settings(
                 connected.check_requirements()
                 store = IdentifiedStore(connected, store_url)
             if sharing is not None or (cluster.is_embedded and _is_upgrade_due(log)):
-                agreement.change((sharing or Sharing()).recorded_by(author))
+                for setting in newest_format(author, sharing or sharing_in(log.settings)):
+                    agreement.change(setting)
             for name in (STORE, *values):
                 if not (cluster.is_embedded or _is_own(log, name, author)):
                     continue
@@ -69,7 +70,7 @@ def record_settings(
 
 def _is_upgrade_due(log: SettingsLog) -> bool:
     """An old node that has joined the stack's Kafka may still wait for it, however old its report is."""
-    return sharing_in(log.settings) is None and all(
+    return format_in(log.settings) < NEWEST_FORMAT and all(
         one.is_stopped or one.role == EDGE or one.record_format >= NEWEST_FORMAT
         for one in log.reports()
         if isinstance(one, GatewayState)

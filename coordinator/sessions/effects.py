@@ -17,7 +17,7 @@ from contracts.session_record import SessionPart, SessionRecord, StoredWill
 from contracts.subscription_record import DEVICE_KIND
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Store:
     """A record of `tbmq.client.session`; None deletes."""
 

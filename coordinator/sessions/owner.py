@@ -75,6 +75,7 @@ class Owner(GroupRole[OwnedPartition]):
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
         self._removal_gate = RemovalGate(kafka, topics)
         self._has_presence = config.presence
+        self._format = context.format
         self._batch_delay = config.batch_delay
         self._pacer = Pacer()
         self._bookkeeping = Pacer()
@@ -117,7 +118,12 @@ class Owner(GroupRole[OwnedPartition]):
 
     @override
     def load(self, takeover: Takeover) -> OwnedPartition:
-        ownership = Ownership(self._removal_delay_ms, self._quotas, has_presence=self._has_presence)
+        ownership = Ownership(
+            self._removal_delay_ms,
+            self._quotas,
+            has_presence=self._has_presence,
+            record_format=lambda: self._format.number,
+        )
         ownership.removals.is_gated = True
         return OwnedPartition(takeover, self._topics, ownership)
 

@@ -87,6 +87,7 @@ from contracts.session_record import (
     subscription_key,
 )
 from contracts.shared_record import is_group
+from contracts.will_record import Will
 from coordinator.sessions.commands import changed, reply
 from coordinator.sessions.effects import (
     Answer,
@@ -106,7 +107,7 @@ from coordinator.sessions.records import SessionRecords
 from coordinator.sessions.removals import Leftovers, Removals
 from coordinator.sessions.returns.state import ShareReturns
 from coordinator.sessions.subscriptions import SessionSubscriptions
-from coordinator.sessions.wills import StoredWills
+from coordinator.sessions.wills import StoredWills, quota_bytes
 
 QUOTA_EXCEEDED = 0x97
 """The reason code when the quota of sessions or of wills is reached."""
@@ -137,8 +138,10 @@ class Ownership:
         quotas: Quotas | None = None,
         *,
         has_presence: bool = False,
+        record_format: Callable[[], int] = lambda: 1,
     ) -> None:
-        """`quotas` is None without session limits."""
+        """`quotas` is None without session limits. `record_format` returns the one that the cluster writes by now."""
+        self._record_format = record_format
         self._quotas = quotas
         self._applications = 0
         self._sessions = SessionRecords()
@@ -198,13 +201,22 @@ class Ownership:
                 client_id, part.sequence, record if isinstance(record, PresenceChange) else None
             )
         elif part is None:
-            self._put(client_id, record if isinstance(record, SessionRecord) else None)
+            self._restore_session(client_id, record if isinstance(record, SessionRecord) else None)
         elif part is Part.PROGRESS:
             self._progress.pop(client_id, None)
         elif isinstance(part, str):
             self._subscriptions.decoded.get(client_id, {}).pop(part, None)
         elif isinstance(part, int):
             self._inbound.get(client_id, {}).pop(part, None)
+
+    def _restore_session(self, client_id: str, session: SessionRecord | None) -> None:
+        if (before := self._sessions.get(client_id)) is not None:
+            self._wills.forget_carried(client_id, before.connection)
+        self._put(client_id, session)
+        if session is None or session.will is None:
+            return
+        if self._wills.of(client_id, session.connection) is None:  # A record of its own would be newer.
+            self._wills.carry(client_id, session.connection, session.will)
 
     def restore_encoded(self, client_id: str, value: bytes) -> None:
         """In place of `restore`, take the last record of an unshared subscription. It is decoded when it is used."""
@@ -263,8 +275,12 @@ class Ownership:
             yield rejection(client_id, event, _CLIENT_IDENTIFIER_NOT_VALID)
             return
         if session is None or session.state == OFFLINE:
-            yield from self._wills.keep(client_id, event.connection, event.will)
-            yield from self._grant(client_id, event, now_ms)
+            if event.will is not None and self._record_format() >= 3 and not quota_bytes(event.will):
+                self._wills.carry(client_id, event.connection, event.will)
+                yield from self._grant(client_id, event, now_ms, event.will)
+            else:
+                yield from self._wills.keep(client_id, event.connection, event.will)
+                yield from self._grant(client_id, event, now_ms)
             return
         if session.connection == event.connection:
             return
@@ -530,6 +546,7 @@ class Ownership:
                 expiry=expiry,
                 ended_at_ms=ended_at_ms,
                 pending=None,
+                will=None,
                 sent=sent or (),
                 is_sent_unknown=sent is None,
             )
@@ -544,7 +561,9 @@ class Ownership:
         if pending is not None:
             yield from self._grant(client_id, pending, now_ms)
 
-    def _grant(self, client_id: str, connect: ConnectRequested, now_ms: int) -> Iterator[Effect]:
+    def _grant(
+        self, client_id: str, connect: ConnectRequested, now_ms: int, carried_will: Will | None = None
+    ) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
         if session is not None:
             expires_at_ms = session.expires_at_ms
@@ -578,6 +597,7 @@ class Ownership:
             has_left_group=session is not None and session.has_left_group,
             has_lowered_qos=session is not None and session.has_lowered_qos,
             history=None if session is None else session.history,
+            will=carried_will,
         )
         yield self._store(client_id, granted)
         reason = NEW_SESSION if session is None else RESUMED

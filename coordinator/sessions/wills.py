@@ -2,6 +2,9 @@
 
 A will is stored with its CONNECT. If the connection's end triggers it, or its node is lost, one transaction publishes
 and deletes it after its delay. Any other end deletes it.
+
+In format 3, the session's own record *carries* an ordinary will for as long as the connection lasts. Each connect and
+each end rewrites that record anyway, so the will needs a record of its own only if it has to wait for its delay.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ _FREE_BYTES = 1 << 10  # an ordinary will is bounded by the quota of sessions, a
 
 def quota_bytes(will: Will) -> int:
     """What a will counts towards `SLUICEMQ_WILLS_MAX_BYTES`."""
-    user_properties = sum(name.startswith(USER_PROPERTY) for name, _ in will.headers)
+    user_properties = len([name for name, _ in will.headers if name.startswith(USER_PROPERTY)])
     return max(will.size + USER_PROPERTY_BYTES * user_properties - _FREE_BYTES, 0)
 
 
@@ -31,6 +34,8 @@ class StoredWills:
 
     def __init__(self) -> None:
         self._wills: dict[str, dict[str, StoredWill]] = {}
+        self._carried: dict[str, str] = {}
+        """By client id, the connection whose will is in the session's record."""
         self._due: list[tuple[int, str, str]] = []
         """A heap; outdated entries are skipped."""
         self.size = 0
@@ -45,6 +50,16 @@ class StoredWills:
             self._remove(client_id, connection)
         else:
             self._put(client_id, stored)
+
+    def carry(self, client_id: str, connection: str, will: Will) -> None:
+        """Take a will that counts nothing towards the quota, and that its session's record has."""
+        self._wills.setdefault(client_id, {})[connection] = StoredWill(connection, will)
+        self._carried[client_id] = connection
+
+    def forget_carried(self, client_id: str, connection: str) -> None:
+        """While restoring: a newer record of the session follows the one that may have carried a will."""
+        if self._carried.get(client_id) == connection:
+            self._remove(client_id, connection)
 
     def of(self, client_id: str, connection: str) -> StoredWill | None:
         """A connection's will."""
@@ -77,7 +92,8 @@ class StoredWills:
 
     def drop(self, client_id: str, connection: str) -> Iterator[Store]:
         """Delete a will without publishing it."""
-        if self._remove(client_id, connection) is not None:
+        has_record = self._carried.get(client_id) != connection
+        if self._remove(client_id, connection) is not None and has_record:
             yield Store(will_key(client_id, connection), None)
 
     def settle_waiting(self, client_id: str, back_at_ms: int) -> Iterator[PublishWill | Store]:
@@ -90,10 +106,10 @@ class StoredWills:
 
     def publish(self, client_id: str, connection: str) -> Iterator[PublishWill | Store]:
         """Publish and delete a will."""
-        stored = self._remove(client_id, connection)
+        stored = self.of(client_id, connection)
         if stored is not None:
             yield PublishWill(client_id, stored)
-            yield Store(will_key(client_id, connection), None)
+            yield from self.drop(client_id, connection)
 
     # time
 
@@ -116,8 +132,8 @@ class StoredWills:
         return Store(will_key(client_id, stored.connection), stored)
 
     def _put(self, client_id: str, stored: StoredWill) -> None:
-        before = self.of(client_id, stored.connection)
-        self.size += quota_bytes(stored.will) - (quota_bytes(before.will) if before else 0)
+        self._remove(client_id, stored.connection)
+        self.size += quota_bytes(stored.will)
         self._wills.setdefault(client_id, {})[stored.connection] = stored
         if stored.due_at_ms is not None:
             entry = stored.due_at_ms, client_id, stored.connection
@@ -131,7 +147,9 @@ class StoredWills:
     def _remove(self, client_id: str, connection: str) -> StoredWill | None:
         wills = self._wills.get(client_id, {})
         stored = wills.pop(connection, None)
-        if stored is not None:
+        if self._carried.get(client_id) == connection:
+            del self._carried[client_id]
+        elif stored is not None:
             self.size -= quota_bytes(stored.will)
         if not wills:
             self._wills.pop(client_id, None)

@@ -18,7 +18,7 @@ from contracts import session_record, state_record
 from contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE, RecordedSetting
 from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_log import PartitionBatch, Position, Repeats
-from contracts.record_format import Sharing, sharing_in
+from contracts.record_format import NEWEST_FORMAT, Sharing, format_in, sharing_in
 from contracts.session_event import APPLICATION, DEVICE
 from contracts.state_record import SESSION_SINK, GatewayState, SinkState
 from contracts.topic_overrides import TopicOverrides
@@ -239,7 +239,10 @@ def test_an_upgrade_is_refused_while_an_old_node_runs_and_is_audited_once(cluste
     assert "gateway gw7" in sluicemq.fails("cluster upgrade", status=1)
     assert sharing_in(cluster.log().settings) is None
     cluster.report(replace(old, record_format=2))
+    assert "gateway gw7" in sluicemq.fails("cluster upgrade", status=1)
+    cluster.report(replace(old, record_format=NEWEST_FORMAT))
     sluicemq.works("cluster upgrade")
+    assert format_in(cluster.log().settings) == NEWEST_FORMAT
     assert sharing_in(cluster.log().settings) == Sharing()
     assert "already" in sluicemq.works("cluster upgrade").out
     assert sluicemq.works("audit list --json").out.count("Upgraded the cluster") == 1

@@ -15,7 +15,7 @@ from admin.node import server
 from admin.stack.gateway import MqttAddress
 from contracts.consumer_groups import intake_group
 from contracts.kafka_topics import KafkaTopics
-from contracts.record_format import Sharing
+from contracts.record_format import NEWEST_FORMAT, Sharing, newest_format
 from coordinator.config import CoordinatorConfig
 from edge.gateway.settings.config import GatewayConfig
 from kafkaio.agreement import Agreement
@@ -51,8 +51,8 @@ class Layout:
     settings: dict[str, Any] = field(default_factory=dict)
     """Of every node, by the names of `GatewayConfig`."""
     node_settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    sharing: Sharing | None = field(default_factory=Sharing)
-    """None leaves the cluster at record format 1."""
+    record_format: int = NEWEST_FORMAT
+    sharing: Sharing = field(default_factory=Sharing)
     stored_limit: int = 10_000
     sink_seconds: float = 5.0
     rollover_seconds: float = 10.0
@@ -104,9 +104,9 @@ class Cluster:
     def start(self):
         """Create the topics, start everything, and wait until it is ready."""
         create_topics(KAFKA, self.topics.shared(*[self.layout.partitions] * 6), replication=1)
-        if self.layout.sharing is not None:
-            settings = SettingsLog(KAFKA, self.topics).read()
-            Agreement(settings).change(self.layout.sharing.recorded_by("the simulation"))
+        # Each format after the first has one setting.
+        for setting in newest_format("the simulation", self.layout.sharing)[: self.layout.record_format - 1]:
+            Agreement(SettingsLog(KAFKA, self.topics).read()).change(setting)
         for name in self.components:
             self.launch(name)
         for name in self.components:

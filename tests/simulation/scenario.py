@@ -115,13 +115,16 @@ def _layout(random, features, queues):
         "share_strategy": random.choice(_STRATEGIES),
         "batch_delay": random.choice((0.0, 0.012, 0.1)),
     }
+    partitions = random.choice((1, 2, 2, 4))
+    record_format, sharing = random.choice(((3, SHARING), (2, SHARING), (3, Sharing()), (1, Sharing())))
     layout = Layout(
         gateways,
         edges + ("spool" in features),
         coordinators,
-        partitions=random.choice((1, 2, 2, 4)),
+        partitions=partitions,
         settings=settings,
-        sharing=random.choice((SHARING, SHARING, Sharing(), None)),
+        record_format=record_format,
+        sharing=sharing,
         stored_limit=queues.stored,
         sink_seconds=random.choice((0.5, 2.0, 5.0)),
         rollover_seconds=random.choice(_ROLLOVERS),

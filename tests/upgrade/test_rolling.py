@@ -148,13 +148,30 @@ async def wait_until_upgrade_is_due(kafka):
         await sluicemq(kafka, "status", "--forget-router", "router")
 
 
-async def upgrade_format(kafka):
+async def upgrade_format(kafka, *, has_lists):
     await wait_until_upgrade_is_due(kafka)
-    assert not await asyncio.to_thread(listed_kinds, kafka)
+    assert bool(await asyncio.to_thread(listed_kinds, kafka)) == has_lists
     async with asyncio.timeout(SECONDS):
         while (finished := await finish_upgrade(kafka)).returncode:
             # The oldest releases do not report a sink's stop, so it counts until its last report is overdue.
             assert "upgrade or stop sink sluicemq-sink." in finished.stderr
+
+
+async def leave_wills_until_one_is_carried(kafka, address):
+    """The owners learn of format 3 without a restart. Returns the wills' payloads."""
+    payloads = []
+    async with asyncio.timeout(SECONDS):
+        while not await asyncio.to_thread(has_carried_will, kafka):
+            payloads.append(f"after {len(payloads)}")
+            will = Will("traffic/will", payloads[-1].encode(), 2)
+            async with peer(address, client_id="leaving", will=will):
+                pass
+    return payloads
+
+
+def has_carried_will(kafka):
+    records = RangeReader(kafka).records(TOPICS.sessions, 0, 0, Offsets(kafka).end(TOPICS.sessions, 0))
+    return any(record.key() == b"leaving" and record.headers() for record in records)
 
 
 def listed_kinds(kafka):
@@ -168,7 +185,6 @@ def listed_kinds(kafka):
 )
 async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
     release = Release(commit, tmp_path / "release", SETTINGS)
-    has_old_format = commit != LATEST
     edge = MqttAddress("edge1", LOOPBACK, *free_ports(1))
     async with AsyncExitStack() as running:
         old = running.enter_context(release.stack(tmp_path / "data", gateways=2, partitions=1))
@@ -212,18 +228,17 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
             await asyncio.to_thread(old.stop_part, name)
             await traffic.arrives(traffic.sent)
         for address in old.mqtt:
-            if has_old_format:
-                assert f"gateway {address.node}" in (await finish_upgrade(old.kafka)).stderr
+            assert f"gateway {address.node}" in (await finish_upgrade(old.kafka)).stderr
             await asyncio.to_thread(old.stop_part, address.node)
             await start(gateway_part(address, old.kafka, old.store, SETTINGS), gateway.ROUTED)
             await traffic.arrives(traffic.sent)
 
-        if has_old_format:
-            await upgrade_format(old.kafka)
+        await upgrade_format(old.kafka, has_lists=commit == LATEST)
         async with asyncio.timeout(SECONDS):
             while await asyncio.to_thread(listed_kinds, old.kafka) != {"event", "filter"}:
                 await traffic.arrives(traffic.sent + 20)
         await traffic.arrives(traffic.sent)
+        wills = ["gw1", "gw2", *await leave_wills_until_one_is_carried(old.kafka, old.mqtt[0])]
 
         # The old edge acknowledges messages that only its spool has, and the new one must forward them.
         with relay.refusing():
@@ -242,7 +257,7 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
         for client_id in traffic.received:
             assert traffic.payloads(client_id, "traffic/gateway") == everything, client_id
             assert list(dict.fromkeys(traffic.payloads(client_id, "traffic/edge"))) == everything, client_id
-            assert traffic.payloads(client_id, "traffic/will") == ["gw1", "gw2"], client_id
+            assert traffic.payloads(client_id, "traffic/will") == wills, client_id
         await finish_exchanges(old.mqtt[1], *open_deliveries)
         await receive_queued(edge, QUEUED)
         assert [name for name in supervisor.names if supervisor.restarts(name)] == []

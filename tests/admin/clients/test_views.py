@@ -127,6 +127,15 @@ def test_will_and_progress_are_tracked_per_session() -> None:
     assert (view.will("id"), view.place("id"), len(view)) == (None, None, 1)
 
 
+def test_a_will_in_the_sessions_record_ends_with_the_next_record() -> None:
+    view = SessionsView()
+    session = SessionRecord("connected", "gw1", "boot", "c1", 60, 5, "DEVICE", 1, will=Will("gone", b"1234"))
+    view.take(b"id", session_record.encode(session), session_record.headers_of(session))
+    assert view.will("id") == StoredWill("c1", Will("gone", b"4"))
+    view.take(b"id", session_record.encode(session))
+    assert view.will("id") is None
+
+
 def test_a_clients_subscriptions() -> None:
     view = SubscriptionsView()
 

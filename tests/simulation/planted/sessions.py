@@ -104,7 +104,8 @@ FAULTS = {
                 "coordinator.sessions.wills:StoredWills.keep",
                 "yield self._store(client_id, StoredWill(connection, will))",
                 "self._store(client_id, StoredWill(connection, will)); yield from ()",
-            )
+            ),
+            Edit("coordinator.sessions.ownership:Ownership._grant", "will=carried_will", "will=None"),
         ],
         violates={Guarantee.WILLS},
         needs=[{"wills"}, {"kill_gateway", "restart_gateway"}],

@@ -13,6 +13,7 @@ from contracts.application_progress import Progress
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.port import Result
 from contracts.persisted_log import PartitionFold
+from contracts.record_format import NEWEST_FORMAT
 from contracts.routed_record import decode_route
 from contracts.session_event import (
     APPLICATION,
@@ -162,6 +163,7 @@ class Members:
             destinations=SimpleNamespace(unavailable=lambda _: set()),
             round_trip=RoundTrip(10),
             counters=Counters(),
+            format=SimpleNamespace(number=NEWEST_FORMAT),
             partitions=defaultdict(lambda: 1),
             topic_cache=SimpleNamespace(problem=lambda _: None),
             config=SimpleNamespace(
