@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
-from contracts.shared_record import is_group, is_of_dispatcher
+from contracts.shared_record import is_of_dispatcher
 
 
 def client_offsets(repeats: Repeats, client_id: str) -> dict[int, int]:
@@ -22,7 +22,7 @@ def client_offsets(repeats: Repeats, client_id: str) -> dict[int, int]:
 def advance_offsets(deduplication: dict[int, int], message: Message) -> bool:
     """Add the client's next message; False if it is a duplicate."""
     source = message.source_partition
-    if is_of_dispatcher(source) or is_group(message.filter):
+    if message.is_shared or is_of_dispatcher(source):
         return True  # only routers write duplicates
     if message.source_offset <= deduplication.get(source, -1):
         return False
@@ -32,5 +32,5 @@ def advance_offsets(deduplication: dict[int, int], message: Message) -> bool:
 
 def rewind_offsets(deduplication: dict[int, int], message: Message) -> None:
     """Take back the client's last message, so that it is no duplicate when the log is read from there again."""
-    if not is_of_dispatcher(message.source_partition) and not is_group(message.filter):
+    if not message.is_shared and not is_of_dispatcher(message.source_partition):
         deduplication[message.source_partition] = message.source_offset - 1

@@ -242,7 +242,7 @@ def has_offset(offsets: Sequence[int], offset: int) -> bool:
 
 def is_shared(message: Message) -> bool:
     """Whether a share group has given it to its member."""
-    return bool(_group_of(message.filter))
+    return message.is_shared
 
 
 def is_below_qos_2(message: Message, groups_below_2: Container[str]) -> bool:

@@ -21,10 +21,11 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import force_setattr, replace
 
-from contracts.routed_record import decode_route
+from contracts.routed_record import COPIES, decode_route, is_copy
 from contracts.shared_payloads import SMALLEST_PAYLOAD, digest_of, interned
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import SHARE_PREFIX
 
 EVENT = "event"
 """First header of an event; its value is the kind."""
@@ -95,8 +96,16 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """Whether it is from a list record. Its other recipients' messages then have the same `headers` object."""
     digest: bytes = b""
     """The digest of a large payload that other messages have too, usually as the same object."""
+    is_copy: bool = False
+    """Whether it is a copy of a retained message. This follows from its source partition."""
+    is_shared: bool = False
+    """Whether a share group has given it to its member. This follows from its filter."""
 
     def __post_init__(self) -> None:
+        if self.source_partition >= COPIES:
+            force_setattr(self, "is_copy", is_copy(self.source_partition))
+        if self.filter.startswith(SHARE_PREFIX):
+            force_setattr(self, "is_shared", True)
         if not self.memory_bytes:
             texts = len(self.topic) + len(self.filter) + len(self.client_id)
             size = MESSAGE_BYTES + len(self.value) + len(_encode(self.headers)) + texts

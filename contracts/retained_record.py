@@ -7,12 +7,14 @@ gateways may append here in a different order than they published.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from contracts import publish_record
 from contracts.publish_record import PublishRecord
-from contracts.routed_record import ROUTED_HEADERS, decode_id, encode_id
+from contracts.routed_record import COPIES as COPIES
+from contracts.routed_record import ROUTED_HEADERS, RULES, decode_id, encode_id
+from contracts.routed_record import is_copy as is_copy
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.topics import validate_topic
@@ -25,12 +27,7 @@ SUBSCRIBED = "subscribed"
 """Header of a copy: `new` for a new subscription, `again` for a repeated one."""
 MOVED_TO = "moved-to"
 """Header of a copy, before `subscribed`: the topic's present partition, if its message is from another."""
-COPIES = 2_000_000
-"""Added to the source partition of a copy in a session's log. A copy is older than the records before it, and would
-otherwise be dropped as a duplicate.
-"""
 
-_COPIES_END = 3_000_000
 _NEW, _AGAIN = b"new", b"again"
 
 RecordHeaders = Sequence[tuple[str, bytes | None]]
@@ -102,11 +99,6 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
     return RetainedRecord(record, partition, offset, _offsets(read))
 
 
-def is_copy(source_partition: int) -> bool:
-    """Whether a record in the log of a session is a copy of a retained message: it is sent with RETAIN=1."""
-    return COPIES <= source_partition < _COPIES_END
-
-
 def is_later(message: tuple[int, int], copy: tuple[int, int], moved_to: int | None) -> bool:
     """Whether a message was published after a copy of its topic, given their positions in `tbmq.msg.all`.
 
@@ -151,16 +143,12 @@ def decode_copy(source_partition: int, source_offset: int, headers: RecordHeader
     is_new = len(headers) >= 4 and headers[-4] == (SUBSCRIBED, _NEW)
     moved_to = None
     if len(headers) >= 5 and headers[-5][0] == MOVED_TO:
-        moved_to = h.number(MOVED_TO, headers[-5][1], _COPIES_END - COPIES)
+        moved_to = h.number(MOVED_TO, headers[-5][1], RULES - COPIES)
     return CopyOf(source_partition - COPIES, source_offset, is_new, moved_to)
 
 
 def _offsets(text: bytes | None) -> tuple[int, ...]:
     try:
-        return tuple(map(int, _parts(text)))
+        return tuple(map(int, text.split(b","))) if text else ()
     except ValueError:
         raise RecordError(f"header {SUBSCRIPTIONS_READ} is {text!r}: expected <offset>,<offset>…") from None
-
-
-def _parts(text: bytes | None) -> Iterable[bytes]:
-    return (text or b"").split(b",") if text else ()

@@ -118,6 +118,10 @@ class RetainedView:
         """The messages that match a filter, with pauses as in `TopicIndex.find`."""
         return self._index.find(filter)
 
+    def may_match(self, filter: str) -> bool:
+        """False if `find` would yield nothing."""
+        return self._index.may_match(filter)
+
     def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int] = (0, 0)) -> RetainedEffect:
         """Apply the record at this partition and offset of the log."""
         self._highest[record.partition] = max(record.offset, self._highest.get(record.partition, -1))

@@ -16,6 +16,10 @@ TOPIC = "topic"
 ROUTED_HEADERS = (TOPIC, h.ID, h.FILTER)
 """What the router appends, in this order."""
 
+COPIES = 2_000_000
+"""Added to the source partition of a retained message's copy in a session's log. A copy is older than the records
+before it, and would otherwise be dropped as a duplicate.
+"""
 RULES = 3_000_000
 """The output of rule n has the source partition RULES + n · RULE_STRIDE + the input's partition, and the input's
 offset. This keeps it ordered without making it a duplicate of the input.
@@ -25,6 +29,11 @@ RULE_STRIDE = 10_000
 MAX_RULES = 99
 """Rules are numbered from 1."""
 _RULES_END = RULES + (MAX_RULES + 1) * RULE_STRIDE
+
+
+def is_copy(source_partition: int) -> bool:
+    """Whether a record in the log of a session is a copy of a retained message: it is sent with RETAIN=1."""
+    return COPIES <= source_partition < RULES
 
 
 def is_of_rule(source_partition: int) -> bool:

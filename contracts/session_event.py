@@ -7,7 +7,7 @@ and unknown fields are ignored. A `connect` carries the client's will in its hea
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar, get_args
 
@@ -36,9 +36,11 @@ MOST_DECLINED = 2_000
 """Offsets in one `SharesDeclined`."""
 
 T = TypeVar("T")
+_INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
+_MALFORMED = "a session's event is not a JSON object of the documented form"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Subscription:
     """One subscription of a persistent session."""
 
@@ -117,7 +119,7 @@ class InboundExchange:
     """A lower bound of the message's offset."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class ConnectRequested:
     """A client has sent CONNECT."""
 
@@ -160,7 +162,7 @@ class ConnectRequested:
         return min(self.connected_at_ms, self.at_ms) if self.connected_at_ms > 0 else self.at_ms
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class ConnectionEnded:
     """A connection has closed and all its writes are durable."""
 
@@ -303,7 +305,7 @@ class CommandGiven:
                 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Granted:
     """Answer: accept the connection."""
 
@@ -452,29 +454,18 @@ def decode_disconnect(value: bytes | None) -> DisconnectWanted:
     Raises:
         RecordError: It is malformed.
     """
-    return _checked(lambda: from_fields(DisconnectWanted, _load(value)))
+    try:
+        return from_fields(DisconnectWanted, json_text.load(value or b""))
+    except _INVALID:
+        raise RecordError(_MALFORMED) from None
 
 
 def _decode(value: bytes | None, kinds: Mapping[str, type[T]]) -> T:
-    def read() -> T:
-        fields = _load(value)
-        return from_fields(kinds[fields["type"]], fields)
-
-    return _checked(read)
-
-
-def _checked(read: Callable[[], T]) -> T:
     try:
-        return read()
-    except (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        raise RecordError("a session's event is not a JSON object of the documented form") from None
-
-
-def _load(value: bytes | None) -> dict[str, Any]:
-    fields = json_text.load(value or b"")
-    if type(fields) is not dict:
-        raise TypeError
-    return fields
+        fields = json_text.load(value or b"")
+        return from_fields(kinds[fields["type"]], fields)
+    except _INVALID:
+        raise RecordError(_MALFORMED) from None
 
 
 def from_fields(kind: type[T], fields: dict[str, Any]) -> T:

@@ -9,6 +9,7 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import cached_property
 from hashlib import blake2b
 from typing import Protocol, TypeVar
 
@@ -167,6 +168,12 @@ class Strategies:
     """For groups that are not in `by_name`."""
     by_name: Mapping[str, StrategyName] = field(default_factory=dict)
     """By the `<group>` of `$share/<group>/<filter>`, whatever the filter."""
+
+    @cached_property
+    def use_origin(self) -> bool:
+        """Whether the choice for any group depends on a message's `Origin`."""
+        by_origin = {StrategyName.HASH_CLIENTID, StrategyName.HASH_TOPIC, StrategyName.LOCAL}
+        return not by_origin.isdisjoint((self.default, *self.by_name.values()))
 
     def of(self, group: str) -> Strategy:
         """A new strategy instance for a group (`$share/<group>/<filter>`)."""

@@ -58,6 +58,13 @@ def new_stable_source() -> int:
     return secrets.choice(STABLE_SOURCES)
 
 
+def decode_qos(headers: RecordHeaders) -> int:
+    """The first result of `decode_origin`."""
+    if len(headers) > 3 and headers[2][0] == h.PROTOCOL and headers[3] in _QOS:
+        return _QOS[headers[3]]
+    return publish_record.decode(b"", b"", headers).qos
+
+
 def decode_origin(headers: RecordHeaders, topic: str) -> tuple[int, Origin]:
     """A routed record's QoS as published, and its origin. The recipient's node checks the other headers.
 

@@ -28,7 +28,7 @@ _PLAIN_DEVICE = re.compile(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class SubscriptionRecord:
     """One client's subscription to one filter."""
 

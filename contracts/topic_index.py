@@ -125,6 +125,12 @@ class TopicIndex(Generic[T]):
                 continue
             yield value
 
+    def may_match(self, filter: str) -> bool:
+        """False if `find` would yield nothing."""
+        if "+" not in filter and "#" not in filter:
+            return filter in self._numbers
+        return bool(self._matching(filter.split("/", _DEPTH + 1)))
+
     def _matching(self, wanted: list[str]) -> BitMap:
         """The topics whose indexed levels match those of a wildcard filter."""
         sets = []

@@ -53,7 +53,9 @@ def _defaults_of(kind: Any) -> list[tuple[str, Any]]:
 
 def _plain(value: Any, with_defaults: bool) -> Any:
     if isinstance(value, tuple):
-        return [one if type(one) in _SCALARS else _plain(one, with_defaults) for one in value]
+        if _SCALARS.issuperset(map(type, value)):  # such as a subscription's offsets
+            return list(value)
+        return [_plain(item, with_defaults) for item in value]
     if is_dataclass(value):
         return as_fields(value, with_defaults=with_defaults)
     if isinstance(value, Mapping):

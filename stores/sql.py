@@ -57,6 +57,16 @@ from telemetry.drop_ranking import KEPT, DropRanking
 Rows = list[dict[str, Any]]
 
 
+def _of_clients(table: Table) -> Select[Any]:
+    is_wanted = table.c.client_id.in_(bindparam("clients", expanding=True))
+    return select(table).where(table.c.kafka_partition == bindparam("partition"), is_wanted)
+
+
+# Connecting devices wait for these, and SQLAlchemy takes longer to build a statement than to run it.
+_POSITION = select(POSITIONS).where(POSITIONS.c.kafka_partition == bindparam("partition"))
+_SEEN, _RECEIVED, _OVERFLOWS = map(_of_clients, (SEEN, RECEIVED, OVERFLOWS))
+
+
 class SqlStore(Store):
     """The SQL implementation of `Store`; created by `open_store`."""
 
@@ -163,17 +173,13 @@ class SqlStore(Store):
     def backlogs(
         self, partition: int, client_ids: Sequence[str], max_bytes: int = PAGE_BYTES
     ) -> dict[str, ClientBacklog]:
-        def of_clients(table: Table) -> Select[Any]:
-            return select(table).where(
-                table.c.kafka_partition == partition, table.c.client_id.in_(client_ids)
-            )
-
+        wanted = {"partition": partition, "clients": list(client_ids)}
         with self._translating_errors(), self._reader.begin() as connection:
-            stored = connection.execute(select(POSITIONS).filter_by(kafka_partition=partition)).one_or_none()
-            lines = {row.client_id: row.filters for row in connection.execute(of_clients(SEEN))}
-            markers = connection.execute(of_clients(RECEIVED)).all()
+            stored = connection.execute(_POSITION, {"partition": partition}).one_or_none()
+            lines = {row.client_id: row.filters for row in connection.execute(_SEEN, wanted)}
+            markers = connection.execute(_RECEIVED, wanted).all()
             queues = read_queues(connection, partition, client_ids, self._since_ms(), max_bytes)
-            overflows = {row.client_id: overflow_of(row) for row in connection.execute(of_clients(OVERFLOWS))}
+            overflows = {row.client_id: overflow_of(row) for row in connection.execute(_OVERFLOWS, wanted)}
         received: defaultdict[str, set[int]] = defaultdict(set)
         for marker in markers:
             received[marker.client_id].add(marker.log_offset)

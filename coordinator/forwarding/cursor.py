@@ -12,7 +12,6 @@ from contracts import persisted_record, probe_record
 from contracts.client_offsets import client_offsets
 from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, Message, clients_of
-from contracts.retained_record import is_copy
 from contracts.routed_record import decode_route
 from contracts.shared_record import SOURCES
 from coordinator.forwarding.recent_records import Broadcast, RecentRecords
@@ -32,7 +31,7 @@ def decode_record(record: KafkaMessage, wanted: Container[str] | None = None) ->
         return ()
     found = persisted_record.decode_all(offset_of(record), record.key(), record.value(), headers, wanted)
     first = found[0] if found else None
-    if isinstance(first, Message) and first.source_offset < 0 and not is_copy(first.source_partition):
+    if isinstance(first, Message) and first.source_offset < 0 and not first.is_copy:
         raise RecordError("its source offset is negative")
     return found
 

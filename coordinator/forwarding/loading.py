@@ -27,6 +27,16 @@ from stores.port import PAGE_BYTES, ClientBacklog, Store
 _BATCH = 256  # clients; the first of a reconnect storm need not wait for the last
 _PER_READ = 32  # clients in one request, during which Redis serves nobody else
 
+_Tails = Mapping[str, tuple[int, Tail] | None]
+"""`PersistedLogCursor.tail` by client id."""
+
+
+class _Read(NamedTuple):
+    stored: ClientBacklog
+    backlog: Backlog
+    needs_log: bool
+    """Whether the forwarder's memory lacks some of the records after the store's position."""
+
 
 class _Loaded(NamedTuple):
     attachment: Attachment
@@ -83,13 +93,16 @@ class BacklogLoader:
         end = self._cursor.position
         for attachment in attachments:
             attachment.hold()
-        recent = {one.client_id: self._cursor.tail(one.client_id) for one in attachments}
-        stored = await self._read_store([*{one.client_id for one in attachments if not one.is_closed}])
-        backlogs = await loop.run_in_executor(thread, self._complete, stored, recent, end)
+        recent = {one.client_id: self._cursor.tail(one.client_id) for one in attachments if not one.is_closed}
+        reads = await self._read_store(recent, end)
+        if incomplete := {client_id: read.backlog for client_id, read in reads.items() if read.needs_log}:
+            await loop.run_in_executor(
+                thread, complete_from_log, self._store, self._ranges, partition, incomplete, end
+            )
         for attachment in attachments:
             if attachment.is_closed:
                 continue
-            own, backlog = stored[attachment.client_id], backlogs[attachment.client_id]
+            own, backlog, _ = reads[attachment.client_id]
             own_end = max(end, own.position.next_offset if own.position else 0)
             if own.overflow is None:
                 attachment.loaded(backlog, own_end)
@@ -134,28 +147,32 @@ class BacklogLoader:
         attachment.loaded(backlog, end, logged)
         self._loaded(attachment)
 
-    async def _read_store(self, clients: list[str]) -> dict[str, ClientBacklog]:
+    async def _read_store(self, recent: _Tails, end: int) -> dict[str, _Read]:
+        clients = list(recent)
         groups = [clients[start : start + _PER_READ] for start in range(0, len(clients), _PER_READ)]
-        read = partial(self._store.backlogs, self._cursor.partition)
-        reads = (asyncio.to_thread(read, group, PAGE_BYTES // len(groups)) for group in groups)
-        return {client_id: one for found in await asyncio.gather(*reads) for client_id, one in found.items()}
+        reads = (
+            asyncio.to_thread(self._read_group, group, PAGE_BYTES // len(groups), recent, end)
+            for group in groups
+        )
+        return {
+            client_id: read for found in await asyncio.gather(*reads) for client_id, read in found.items()
+        }
 
-    def _complete(
-        self, stored: Mapping[str, ClientBacklog], recent: Mapping[str, tuple[int, Tail] | None], end: int
-    ) -> dict[str, Backlog]:
-        room, unknown = Room(PAGE_BYTES), {}
-        backlogs = {client_id: Backlog(client_id, own, room) for client_id, own in stored.items()}
-        for client_id, backlog in backlogs.items():
-            begin = backlog.begin
-            if (known := recent[client_id]) is not None and known[0] <= begin <= end:
-                records, backlog.deduplication = known[1]
-                for record in records:
-                    if record.offset >= begin:
-                        backlog.take(record)
-            else:
-                unknown[client_id] = backlog
-        complete_from_log(self._store, self._ranges, self._cursor.partition, unknown, end)
-        return backlogs
+    def _read_group(self, clients: list[str], max_bytes: int, recent: _Tails, end: int) -> dict[str, _Read]:
+        """Runs in a thread. It adds the log's part from memory where it can, so that no second thread must wake."""
+        room, reads = Room(max_bytes), {}
+        for client_id, stored in self._store.backlogs(self._cursor.partition, clients, max_bytes).items():
+            backlog = Backlog(client_id, stored, room)
+            begin, known = backlog.begin, recent[client_id]
+            if known is None or not known[0] <= begin <= end:
+                reads[client_id] = _Read(stored, backlog, needs_log=True)
+                continue
+            records, backlog.deduplication = known[1]
+            for record in records:
+                if record.offset >= begin:
+                    backlog.take(record)
+            reads[client_id] = _Read(stored, backlog, needs_log=False)
+        return reads
 
 
 def _search_overflow(loaded: _Loaded) -> searches.Search[tuple[Sequence[int], Sequence[int], Sequence[int]]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -17,6 +18,8 @@ from coordinator.publishing.records import Prepared
 from kafkaio.groups.stalls import Stalls
 from telemetry.background import watched
 from telemetry.health import Failure
+
+log = logging.getLogger(__name__)
 
 _BATCH, _BATCH_BYTES = 1_000, 4 << 20  # keep a transaction well within its timeout
 _SUBJECT = "transaction"
@@ -84,16 +87,18 @@ class FencedWriter:
                 await self._commit(batch)
 
     def _next_batch(self) -> list[_Write]:
-        batch: list[_Write] = []
+        """Its messages precede its other records."""
+        messages: list[_Write] = []
+        records: list[_Write] = []
         size, superseded = 0, self.superseded
-        while self._queue and len(batch) < _BATCH and size < _BATCH_BYTES:
+        while self._queue and len(messages) + len(records) < _BATCH and size < _BATCH_BYTES:
             connection_id, item, done = write = self._queue.popleft()
             if connection_id in superseded or (isinstance(item, Prepared) and item.message.is_withdrawn()):
                 asyncio.get_running_loop().call_soon(done, FENCED)
             else:
-                batch.append(write)
+                (messages if isinstance(item, Prepared) else records).append(write)
                 size += _size(item)
-        return sorted(batch, key=lambda write: isinstance(write.item, Record))
+        return messages + records
 
     async def _commit(self, batch: list[_Write]) -> None:
         results = await self._attempt(partial(self._transactions.commit, [write.item for write in batch]))
@@ -102,10 +107,7 @@ class FencedWriter:
         if results:
             self._stalls.end(_SUBJECT)
         self._queue.extendleft(reversed([write for index, write in enumerate(batch) if index not in results]))
-        for index, result in results.items():
-            asyncio.get_running_loop().call_soon(
-                batch[index].done, result
-            )  # an exception must not end this task
+        asyncio.get_running_loop().call_soon(_report, batch, results)  # after the next batch has begun
 
     async def _recover(self) -> Results:
         while True:
@@ -124,6 +126,14 @@ class FencedWriter:
                 return None
 
         return await asyncio.wrap_future(self._thread.submit(attempt))
+
+
+def _report(batch: list[_Write], results: Results) -> None:
+    for index, result in results.items():
+        try:
+            batch[index].done(result)
+        except Exception:  # One client's fault must not leave the others without their results (I10).
+            log.exception("Handling the result of a transaction failed")
 
 
 def _size(item: Prepared | Record) -> int:

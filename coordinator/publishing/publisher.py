@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from contracts.link.port import FENCED, InboundMessage, Result
@@ -87,6 +87,7 @@ class Publisher:
         ready, postponed = self._ready, self._postponed
         appending, committing, superseded = self._appending, self._committing, self._fenced.superseded
         self._is_waiting = False
+        append = self._append_with_routes if self._routes.adds_headers else self._append
         for _ in range(_AT_ONCE):
             if not ready:
                 return
@@ -103,7 +104,7 @@ class Publisher:
                 elif message.exchange or (message.retain and not is_delayed) or connection_id in committing:
                     self._commit(self._prepare(message, is_delayed=is_delayed))
                 else:
-                    (self._delay if is_delayed else self._append)(message)
+                    (self._delay if is_delayed else append)(message)
                     appending[connection_id] = appending.get(connection_id, 0) + 1
             except BufferError:
                 ready.appendleft(message)
@@ -140,8 +141,12 @@ class Publisher:
 
     # without a transaction
 
-    def _append(self, message: InboundMessage) -> None:
-        routes, version = self._routes_header(message), self._routes.version(message.qos)
+    def _append_with_routes(self, message: InboundMessage) -> None:
+        self._append(message, self._routes_header(message), self._routes.version(message.qos))
+
+    def _append(
+        self, message: InboundMessage, routes: Header | None = None, version: Sequence[Header] = ()
+    ) -> None:
         topic, key, headers, partition = self._records.of(message, routes, None, version)
         self._appender.append(
             topic, message.payload, key, headers, partial(self._appended, message), partition

@@ -121,12 +121,20 @@ class PeerReads:
             self._start(*self._waiting.pop(read_id))
 
     def _start(self, query: ReadRetained, answer: Answer) -> None:
-        sources, snapshot, queued = self._sources, query.restart_at, {}
-        cursor_of = partial(RetainedCursor, sources.view, sources.partitioner)
+        sources, snapshot = self._sources, query.restart_at
         if snapshot is None:
             snapshot = sources.snapshot()
             sources.recent.watch(query.filters, partial(self._missed, query.read_id))
-            for path in (CopyPath.QUEUED, CopyPath.ORDERED) if query.is_persistent else ():
+        if any(sources.view.may_match(wanted.topic or wanted.filter) for wanted in query.filters):
+            self._copy(query, snapshot, answer)
+        else:  # as for most command topics
+            answer(RetainedPage(snapshot=snapshot, retained_count=len(sources.view)))
+
+    def _copy(self, query: ReadRetained, snapshot: Snapshot, answer: Answer) -> None:
+        sources, queued = self._sources, {}
+        cursor_of = partial(RetainedCursor, sources.view, sources.partitioner)
+        if query.is_persistent and query.restart_at is None:
+            for path in (CopyPath.QUEUED, CopyPath.ORDERED):
                 if not (cursor := cursor_of(query, snapshot, path)).is_done:
                     queued[path] = cursor
         paged = cursor_of(query, snapshot, CopyPath.PAGED)

@@ -63,12 +63,14 @@ class RecentSubscriptions:
 
     def check(self, topic: str, subscriptions_read: Sequence[int]) -> None:
         """Handle a new retained message. A partition that its record does not list counts as unread."""
+        filters: list[str] = []
         for partition, highest in self._highest.items():
             end = subscriptions_read[partition] if partition < len(subscriptions_read) else 0
             if highest < end:
                 continue
             unread: list[_Entry] = []
-            for filter in candidate_keys(topic, self._shapes):
+            filters = filters or list(candidate_keys(topic, self._shapes))
+            for filter in filters:
                 if entries := self._entries.get((partition, filter)):
                     first = bisect_left(entries, (end,))
                     unread += entries[first:]

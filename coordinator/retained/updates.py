@@ -75,16 +75,16 @@ class ViewUpdates:
         self._repairs.stop()
 
     def _react(self, record: RetainedRecord, verdict: RetainedEffect) -> None:
-        topic = record.topic
+        topic, is_deletion = record.topic, record.is_deletion
         if verdict is RetainedEffect.STALE:
             if (current := self._view.winner(topic)) is not None:
                 self._repairs.stale(record.record.node, current)
-        elif (
-            record.is_deletion or self._view.get(topic) is not None
-        ):  # otherwise it repeats an expired message
+        elif verdict is RetainedEffect.NEW:
             self._repairs.cancel(topic)
-        if verdict is RetainedEffect.NEW and not record.is_deletion:
-            self._recent.check(topic, record.subscriptions_read)
+            if not is_deletion:
+                self._recent.check(topic, record.subscriptions_read)
+        elif is_deletion or self._view.get(topic) is not None:  # otherwise it repeats an expired message
+            self._repairs.cancel(topic)
 
     def _schedule_expiry(self) -> None:
         if self._timer:

@@ -22,6 +22,7 @@ from contracts.shared_record import (
     DispatchState,
     RecordHeaders,
     decode_origin,
+    decode_qos,
     is_group,
     is_of_dispatcher,
 )
@@ -152,7 +153,10 @@ class Dispatch:
             route = decode_route(headers)
             if not is_group(route.filter):
                 raise RecordError("the filter of a shared message does not begin with $share/")
-            qos, origin = decode_origin(headers, route.topic)
+            if self.strategies.use_origin:
+                qos, origin = decode_origin(headers, route.topic)
+            else:
+                qos, origin = decode_qos(headers), UNKNOWN
         except RecordError:
             self.unreadable += 1
             return

@@ -61,6 +61,11 @@ class PendingRoutes:
     def __len__(self) -> int:
         return self._count
 
+    @property
+    def adds_headers(self) -> bool:
+        """False while neither `header` nor `version` has anything for any message, which is most of the time."""
+        return bool(self._targets or self.bypassing)
+
     def add(self, partition: int, offset: int, filter: str, node: str, kind: str = NODE) -> None:
         """Keep a route read at this position; within a partition offsets do not descend.
 

@@ -93,15 +93,17 @@ class SubscriptionState:
             self._counters.poison_records += 1
             log.warning("Skipping subscription record %d:%d: %s", partition, offset, error)
             return self._delete(key)  # compaction will remove the key's earlier records
+        subscribed_filter = record.subscribed_filter
         if not is_routed:
-            self.pending.end(record.client_id, record.subscribed_filter)
+            self.pending.end(record.client_id, subscribed_filter)
             for kind, target in routes_of(record):
                 self.pending.add(partition, offset, record.filter, target, kind)
-        return self._put(key, record, checksum_of(value))
+        if subscribed_filter.startswith("$"):  # a share group or a claim
+            self.groups.put(record)
+            self.claims.read(record.client_id, subscribed_filter, record.qos)
+        return self._locate(key, record, checksum_of(value))
 
-    def _put(self, key: bytes, record: SubscriptionRecord, checksum: int) -> str | None:
-        self.groups.put(record)
-        self.claims.read(record.client_id, record.subscribed_filter, record.qos)
+    def _locate(self, key: bytes, record: SubscriptionRecord, checksum: int) -> str | None:
         is_clean = record.kind == NODE_KIND
         bypasses_log = not (is_clean or record.qos or record.share_group)
         location = Location(record.node, is_clean, bypasses_log) if record.online else None

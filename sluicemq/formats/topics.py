@@ -8,8 +8,7 @@ those table rows whose filter is the topic itself or one of its candidate keys.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import lru_cache
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -76,10 +75,9 @@ def parse_share(filter: str) -> ShareFilter | None:
     Raises:
         TopicError: The group is empty or contains a wildcard, or no filter follows it.
     """
-    canonical = canonical_filter(filter)
-    if not canonical.startswith(SHARE_PREFIX):
+    if not filter.startswith((SHARE_PREFIX, QUEUE_PREFIX)):
         return None
-    group, slash, rest = canonical[len(SHARE_PREFIX) :].partition("/")
+    group, slash, rest = canonical_filter(filter).removeprefix(SHARE_PREFIX).partition("/")
     if not group or not slash or not rest or "+" in group or "#" in group:
         # [MQTT-4.8.2-1], [MQTT-4.8.2-2]
         raise TopicError(
@@ -153,8 +151,7 @@ def _excludes_system_topic(filter: str, topic: str) -> bool:
     return topic.startswith("$") and filter.startswith(("+", "#"))  # [MQTT-4.7.2-1]
 
 
-@dataclass(frozen=True)
-class Shape:
+class Shape(NamedTuple):
     """Where a filter has its wildcards; shared by all filters that differ only in their literal levels."""
 
     depth: int
@@ -164,7 +161,7 @@ class Shape:
     tail: bool
     """Whether a closing `#` follows."""
 
-    @cached_property
+    @property
     def leading_wildcard(self) -> bool:
         """Whether the first level is a wildcard, which never matches a `$`-topic [MQTT-4.7.2-1]."""
         return self.depth == 0 or self.plus[:1] == (0,)

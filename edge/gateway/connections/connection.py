@@ -381,7 +381,8 @@ class Connection(ClientState, asyncio.Protocol):
             return
         if self.full_window is None and core.is_window_full and core.state is State.CONNECTED:
             self.full_window = FullWindow(self, self._outbox.counters)
-        self.write_output()
+        if frames := core.data_to_send():
+            self._write_frames(transport, frames)
         if core.close_wanted and not self._lingers and not transport.is_closing():
             self._close(transport)  # once: asyncio's TLS transport fails on a second close
 
@@ -410,8 +411,10 @@ class Connection(ClientState, asyncio.Protocol):
     def write_output(self) -> None:
         """Pass the core's output to the socket now. Afterwards that is congested, or nothing waits."""
         transport = self._transport
-        if transport is None or transport.is_closing() or not (frames := self.core.data_to_send()):
-            return
+        if transport is not None and not transport.is_closing() and (frames := self.core.data_to_send()):
+            self._write_frames(transport, frames)
+
+    def _write_frames(self, transport: asyncio.Transport, frames: list[bytes]) -> None:
         if not self.is_congested and sum(map(len, frames)) <= WRITE_BYTES:
             self._write(transport, b"".join(frames))
             return

@@ -15,7 +15,6 @@ from operator import attrgetter
 from contracts.link.port import FENCED, Result
 from contracts.persisted_record import Message
 from contracts.session_event import MOST_DECLINED, SharesDeclined
-from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from sluicemq.formats import headers
@@ -72,7 +71,7 @@ class Requeuing:
             self._events.send(self._connection.client_id, event, partial(self._written, unsent, some))
 
     def _is_due(self, message: Message) -> bool:
-        if not is_group(message.filter) or self._holds(message.filter) or message.offset in self.sent:
+        if not message.is_shared or self._holds(message.filter) or message.offset in self.sent:
             return False
         return message.offset >= self.uncertain_end or _QOS_1 in message.headers
 

@@ -12,10 +12,8 @@ from msgspec import structs
 
 from contracts.integration_session import POSITION_PROPERTY, position
 from contracts.persisted_record import MESSAGE_BYTES, Message, packet_id
-from contracts.retained_record import is_copy
 from contracts.routed_record import Route
 from contracts.session_event import by_offset
-from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.unsent import WRITE_BYTES
@@ -149,7 +147,7 @@ class Sender:
     def _may_be_qos_2(self, message: Message) -> bool:
         if (QOS, b"2") not in message.headers:
             return False
-        matching = self._find(None if is_copy(message.source_partition) else message.topic, message.filter)
+        matching = self._find(None if message.is_copy else message.topic, message.filter)
         has_changed = self.connection.history is not None or not matching
         return has_changed or any(subscription.qos == 2 for subscription in matching.values())
 
@@ -245,17 +243,17 @@ class Sender:
         self, message: Message, dup: bool, was_sent: bool, is_uncertain: bool
     ) -> DeliveryOutcome | None:
         self._may_be_open = was_sent or is_uncertain
-        is_retained_copy = is_copy(message.source_partition)
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
-        matching = self._find(None if is_retained_copy else message.topic, message.filter)
-        if not matching and is_group(message.filter):
+        matching = self._find(None if message.is_copy else message.topic, message.filter)
+        if not matching and message.is_shared:
             # No other member of the group will get it.
             matching = {message.filter: self._left_group}
         if not matching and not was_sent:
             self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
-        now, is_shared = self._loop.time(), message.is_listed and not self.sends_positions
-        record, outgoing = self._decoder.decode(message, now) if is_shared else decode(message, now)
+        now = self._loop.time()
+        is_broadcast = message.is_listed and not self.sends_positions
+        record, outgoing = self._decoder.decode(message, now) if is_broadcast else decode(message, now)
         is_own = record.client_id == self.client_id
         if (history := self.connection.history) is not None:
             matching = _as_routed(history, message, matching, is_own, was_sent)
@@ -267,7 +265,7 @@ class Sender:
         subscription, identifiers = found or (_UNSUBSCRIBED, ())
         qos = min(record.qos, subscription.qos) or (record.qos if was_sent else 0)
         if not qos:
-            if not (record.qos and is_group(message.filter)):
+            if not (record.qos and message.is_shared):
                 self._may_be_open = False
                 return None  # the basic downlink delivers it
             qos = 1  # the dispatcher chose this path before the member lowered its QoS
@@ -277,7 +275,7 @@ class Sender:
             self._uncertain_sent += 1
             dup = True
         self._may_be_open = dup and qos == 2
-        had_filter = is_retained_copy and history is not None and history.highest_qos(message.filter) > 0
+        had_filter = message.is_copy and history is not None and history.highest_qos(message.filter) > 0
         is_behind = bool(matching) and self._newest.is_behind(
             message, matching, retain=record.retain, publisher=record.client_id, had_filter=had_filter
         )
@@ -293,14 +291,14 @@ class Sender:
             outgoing,
             qos,
             # [MQTT-3.3.1-12], [MQTT-3.3.1-13]; a copy of a retained message has it always, [MQTT-3.3.1-8] of 3.1.1
-            is_retained_copy or (record.retain and subscription.retain_as_published),
+            message.is_copy or (record.retain and subscription.retain_as_published),
             identifiers,
             dup=dup and not is_expired_guess,
             now=now,
         )
         if outcome is DeliveryOutcome.SENT:
             self._latest_id = number
-        if not is_shared:
+        if not is_broadcast:
             outgoing.drop_content()  # the next connection would read it from the log
         return outcome
 
@@ -321,10 +319,10 @@ def _as_routed(
     """A replacement must neither drop nor alter the queued messages [MQTT-3.8.4-4]."""
     # The ids of retained copies and shared messages do not show whether they precede a change. A copy's record
     # already has at most the QoS of its SUBSCRIBE.
-    if is_copy(message.source_partition) or (was_sent and is_group(message.filter)):
+    if message.is_copy or (was_sent and message.is_shared):
         earlier = history.highest_qos(message.filter)
         return {filter: replace(one, qos=max(one.qos, earlier)) for filter, one in current.items()}
-    if is_group(message.filter):
+    if message.is_shared:
         return current
     route = Route(message.source_partition, message.source_offset, message.topic, message.filter)
     return history.applicable(route, message.headers, current, is_own=is_own, path=DeliveryPath.LOG)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from contracts.persisted_record import Message
-from contracts.retained_record import CopyOf, decode_copy, is_copy, is_later
+from contracts.retained_record import CopyOf, decode_copy, is_later
 from contracts.session_event import SentValue
 from contracts.wall_clock import epoch_ms
 from edge.gateway.matching.history import IN_TRANSIT_MS
@@ -109,7 +109,7 @@ class LastSent:
             publisher: Its client id.
             had_filter: Whether messages of an ended subscription to its filter can still follow.
         """
-        if is_copy(message.source_partition):
+        if message.is_copy:
             return self._is_copy_behind(message, filters[message.filter], publisher, had_filter)
         if not retain and message.topic not in self._sent:
             return False

@@ -30,7 +30,7 @@ def _shared(floors: tuple[int, ...]) -> tuple[int, ...]:
     return floors
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Subscription:
     """A client's subscription options for one filter."""
 

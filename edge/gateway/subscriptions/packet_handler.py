@@ -135,7 +135,14 @@ class PacketHandler:
             self._writer.report_removed(connection, removed, removals.expect)
 
     def _subscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
-        self._check(connection, [part for part in parts if not part.request.by_administrator])
+        for part in parts:
+            if not part.request.by_administrator:
+                asked = part.request.filters[part.span]
+                part.reject({**self._denied.among(asked), **unauthorized(connection, asked)})
+        if all(self._only_repeats(connection, part) for part in parts):
+            self._repeat_all(connection, parts, done)
+            return None
+        self._apply_quota(connection, [part for part in parts if not part.request.by_administrator])
         filters = _accepted(parts)
         groups = [filter for filter in filters if is_application_share(connection, filter)]
         claims = [filter for filter in filters if is_exclusive(filter)]
@@ -158,10 +165,31 @@ class PacketHandler:
         self._add_all(connection, parts, done)
         return None
 
-    def _check(self, connection: Connection, parts: list[_Part]) -> None:
-        for part in parts:
-            asked = part.request.filters[part.span]
-            part.reject({**self._denied.among(asked), **unauthorized(connection, asked)})
+    def _only_repeats(self, connection: Connection, part: _Part) -> bool:
+        """Most devices subscribe again after each CONNECT, although their session has the filters."""
+        for wanted in part.request.subscriptions[part.span]:
+            if is_exclusive(wanted.filter) or not self._is_repeat(connection, wanted, part.request):
+                return False
+        return True
+
+    def _is_repeat(self, connection: Connection, wanted: packets.Subscription, request: _Request) -> bool:
+        held = self._registry.get(connection, wanted.filter)
+        if held is None or not _has_same_options(held, wanted, request):
+            return False
+        return self._registry.is_confirmed(connection, wanted.filter)
+
+    def _repeat_all(self, connection: Connection, parts: list[_Part], done: Done) -> None:
+        """Nothing changes, so neither quotas, claims nor records are concerned."""
+        begun, written = self._begin(connection, parts, done)
+        for part, pending in begun:
+            for position, _ in part.accepted() if connection.core.state is not State.CLOSED else ():
+                self._retained.add_filter(
+                    pending, position, part.request.subscriptions[position], is_new=False
+                )
+            self._retained.asked(pending, is_writing=False)
+        written()
+
+    def _apply_quota(self, connection: Connection, parts: list[_Part]) -> None:
         excess = self._registry.quota.excess(connection, _accepted(parts))
         for part in parts:
             part.reject(excess)
@@ -217,11 +245,7 @@ class PacketHandler:
         lookup = None
         if connection.core.state is not State.CLOSED:
             lookup = self._retained.add_filter(pending, position, wanted, is_new=held is None)
-        if (
-            held
-            and _repeats(held, wanted, request)
-            and self._registry.is_confirmed(connection, wanted.filter)
-        ):
+        if held is not None and self._is_repeat(connection, wanted, request):
             return None
         subscription = session_event.Subscription(
             wanted.filter,
@@ -306,7 +330,7 @@ def _accepted(parts: Iterable[_Part]) -> list[str]:
     return [filter for part in parts for _, filter in part.accepted()]
 
 
-def _repeats(held: Subscription, wanted: packets.Subscription, request: _Request) -> bool:
+def _has_same_options(held: Subscription, wanted: packets.Subscription, request: _Request) -> bool:
     return (
         held.qos == wanted.qos
         and held.no_local == wanted.no_local

@@ -83,7 +83,7 @@ class WorkQueues:
 
     def then(self, connection: Connection, callback: Done) -> None:
         """Call back once the steps added so far have run. They may not be acknowledged yet."""
-        if connection in self._queues:
+        if (queue := self._queues.get(connection)) is not None and queue.has_steps:
             self.put(connection, _call_each, callback, ())
         else:
             callback()
@@ -117,6 +117,11 @@ class _Queue:
         self._window, self._budget = WINDOW, BATCH
         self._task: asyncio.Task[None] | None = None
         self._is_running = self._is_scheduled = False
+
+    @property
+    def has_steps(self) -> bool:
+        """Whether a step is waiting or running."""
+        return bool(self._steps) or self._is_running or self._task is not None
 
     def put(self, step: _Step) -> None:
         self._steps.append(step)

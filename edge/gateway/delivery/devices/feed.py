@@ -56,6 +56,7 @@ class Feed:
         if (requeuing := self._requeuing) is not None:
             requeuing.uncertain_end = min(requeuing.uncertain_end, backlog.end)
             requeuing.sweep(unsent)
+        releases = len(self._releases)
         while self._releases and sender.can_release(self._releases[0]):
             self._release(self._releases.popleft())
         sender.release_written()
@@ -76,9 +77,12 @@ class Feed:
                 self._drop(message)
         if sender.is_waiting:
             self._acknowledgements.hurry()
-        ahead.pumped(sender, has_sent=len(unsent) < queued)
+        has_sent = len(unsent) < queued
+        ahead.pumped(sender, has_sent=has_sent)
         self._replenish(self._buffer)
-        self._connection.changed()
+        # A flush also releases the packets that wait for the backlog, which may have turned out to be empty.
+        if has_sent or len(self._releases) < releases or self._connection.has_initial_messages:
+            self._connection.changed()
 
     def progress(self, end: int = 0) -> int | None:
         """The offset that it has reached; None once the backlog and all messages before `end` are sent."""
