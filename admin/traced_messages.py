@@ -6,6 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+_CLIENT_STEPS = ("connect", "connack", "subscribe", "unsubscribe", "ended")
+_VERSIONS = {3: "3.1", 4: "3.1.1", 5: "5.0"}
+_NO_SUBSCRIPTION = 0x11
+
 
 @dataclass(eq=False)
 class TracedMessage:
@@ -17,6 +21,11 @@ class TracedMessage:
     def position(self) -> str | None:
         """Its position in `tbmq.msg.all`, once that is known."""
         return next((step["message"] for step in self.steps if step.get("message")), None)
+
+    @property
+    def is_of_client(self) -> bool:
+        """Whether this is no message, but one step in a client's life, such as its CONNECT."""
+        return self.steps[0]["step"] in _CLIENT_STEPS
 
     @property
     def label(self) -> str:
@@ -112,4 +121,51 @@ def describe_step(step: dict[str, Any]) -> str:
         case "dropped":
             return f"{node}: not delivered to {client}: {step.get('reason')}"
         case other:
-            return f"{node}: {other}"
+            return f"{node}: {_describe_client_step(step) if other in _CLIENT_STEPS else other}"
+
+
+def is_failure(step: dict[str, Any]) -> bool:
+    """Whether something was rejected, dropped or ended for an error."""
+    return "reason" in step
+
+
+def _describe_client_step(step: dict[str, Any]) -> str:
+    client, filter, code = step.get("client"), step.get("filter"), step.get("code")
+    match step["step"]:
+        case "connect":
+            return f"CONNECT of {client} from {step.get('address')}: {_connect_options(step)}"
+        case "connack" if is_failure(step):
+            return f"CONNECT of {client} rejected: {_reason(step)}"
+        case "connack":
+            return (
+                f"{client} accepted, with {'its earlier' if step.get('session_present') else 'a new'} session"
+            )
+        case "subscribe":
+            outcome = f"rejected, {_reason(step)}" if is_failure(step) else f"granted QoS {code}"
+            return f"SUBSCRIBE of {client} to {filter}: {outcome}"
+        case "unsubscribe" if is_failure(step):
+            return f"UNSUBSCRIBE of {client} from {filter}: failed, {_reason(step)}"
+        case "unsubscribe":
+            outcome = "it had no such subscription" if code == _NO_SUBSCRIPTION else "done"
+            return f"UNSUBSCRIBE of {client} from {filter}: {outcome}"
+        case _ if code is None:
+            return f"the connection of {client} closed without a DISCONNECT"
+        case _:
+            return f"the connection of {client} ended: {_reason(step)}"
+
+
+def _connect_options(step: dict[str, Any]) -> str:
+    options = [
+        f"MQTT {_VERSIONS.get(step.get('protocol', 0))}",
+        f"user {step['user_name']}" if "user_name" in step else "no user name",
+        "clean start" if step.get("clean_start") else "no clean start",
+        f"keep alive {step.get('keep_alive')} s",
+    ]
+    if "will_topic" in step:
+        options.append(f"will on {step['will_topic']}")
+    return ", ".join(options)
+
+
+def _reason(step: dict[str, Any]) -> str:
+    named = f"{step['reason']} (0x{step.get('code', 0):02x})" if is_failure(step) else None
+    return ", ".join(str(part) for part in (named, step.get("detail")) if part)

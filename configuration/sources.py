@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import tomllib
 from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Any
 
 from configuration.errors import ConfigurationError
 from sluicemq.formats.text_files import TextFileError, read_text
+from sluicemq.formats.toml_files import parse_toml
 
 FILE_VARIABLE = "SLUICEMQ_CONFIG"
 FILE_HELP = "TOML file with settings; flags and environment variables override it."
@@ -56,7 +56,7 @@ def file_table(name: str = "") -> Mapping[str, Any]:
 @cache  # A running process must not pick up edits that nothing has checked.
 def _read(path: Path) -> dict[str, Any]:
     try:
-        return tomllib.loads(read_text(path))
+        return parse_toml(read_text(path))
     except TextFileError as error:
         raise ConfigurationError(f"The configuration file {error}.") from None
     except (ValueError, RecursionError) as error:

@@ -10,7 +10,10 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-from contracts import json_text
+import msgspec
+
+from contracts import json_text, typed_json
+from contracts.client_activity import ClientActivity
 from sluicemq.formats.errors import RecordError
 
 DONE, NO_SESSION, NOT_CONNECTED, MOVED = "done", "no_session", "not_connected", "moved"
@@ -30,6 +33,8 @@ class CommandAnswer:
     """`DONE`, `NO_SESSION`, `NOT_CONNECTED` or `MOVED`."""
     reasons: tuple[int, ...] = ()
     """For subscriptions: the reason codes of SUBACK, then those of UNSUBACK, in the command's order."""
+    activity: ClientActivity | None = None
+    """For an `ActivityWanted`."""
 
 
 def encode_key(answer: CommandAnswer) -> bytes:
@@ -42,6 +47,8 @@ def encode_value(answer: CommandAnswer) -> bytes:
     fields: dict[str, Any] = {"outcome": answer.outcome}
     if answer.reasons:
         fields["reasons"] = list(answer.reasons)
+    if answer.activity is not None:
+        fields["activity"] = typed_json.plain(answer.activity)
     return json.dumps(fields, separators=(",", ":")).encode()
 
 
@@ -56,6 +63,7 @@ def decode(key: bytes | None, value: bytes | None) -> CommandAnswer:
         outcome, reasons = fields["outcome"], tuple(fields.get("reasons", ()))
         if not command or outcome not in _OUTCOMES or any(type(reason) is not int for reason in reasons):
             raise ValueError
-        return CommandAnswer(command, outcome, reasons)
+        activity = msgspec.convert(fields.get("activity"), ClientActivity | None)
+        return CommandAnswer(command, outcome, reasons, activity)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         raise RecordError("a command's answer is not a JSON object of the documented form") from None

@@ -363,6 +363,10 @@ class KafkaTopics(MessageTopics):
         """The messages on which a hook has failed; a router with hooks creates it."""
         return KafkaTopic(f"{self.prefix}.sys.hook.failures", 1, {"retention.ms": str(_DAY_MS)})
 
+    def of_hook_trials(self) -> KafkaTopic:
+        """Requests to try the hooks, and the answers; a router with hooks creates it."""
+        return KafkaTopic(f"{self.prefix}.sys.hook.trials", 1, {"retention.ms": str(_HOUR_MS)})
+
     def of_drops(self) -> KafkaTopic:
         """The messages that the router drops; it creates the topic when it first expects a drop."""
         return KafkaTopic(f"{self.prefix}.sys.router.drops", 1, {"retention.ms": str(_DAY_MS)})

@@ -29,6 +29,8 @@ POSITION_CHECK = "position"
 """The check that names the offsets at which a router or a sink keeps failing."""
 TRANSACTION_CHECK = "transactions"
 """The router's check that names a transaction which stays open in its input."""
+HOOKS_CHECK = "hooks"
+"""The router's check that names a rejected edit of its hooks, or a file without any."""
 INBOX_TRANSACTION_CHECK = "inbox_transactions"
 """The same for the inbox, where it does not hold the router up."""
 _GATEWAY = "gateway/"
@@ -216,6 +218,22 @@ class DiskState:
 
 
 @dataclass(frozen=True, slots=True)
+class HookState:
+    """A transformation or a rule that is in effect. Its failures are counted since the router's start."""
+
+    name: str
+    """`transformations[<index>]`, or `rule <name>`."""
+    definition: str
+    """Its SQL, cut if it is long, or the name of its function."""
+    drops_on_error: bool = False
+    kafka_topic: str | None = None
+    """Where a rule writes instead of to subscribers."""
+    failures: int = 0
+    last_error: str | None = None
+    last_error_topic: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class RouterState:
     """One router."""
 
@@ -269,6 +287,8 @@ class RouterState:
     """The newest that it knows (`contracts.record_format`)."""
     disk: DiskState | None = None
     """Null if Kafka does not describe its log directories."""
+    hooks: tuple[HookState, ...] | None = None
+    """In the order in which they apply; null without a hooks file, or from an older release."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,6 +316,8 @@ class SinkState:
     most_dropped: tuple[ClientDrops, ...] = ()
     record_format: int = 1
     """The newest that it knows (`contracts.record_format`)."""
+    queue_limit: int | None = None
+    """The messages that the session sink keeps for each DEVICE."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,15 @@ MAX_TRACES = 16
 """Active at a time; nodes ignore further ones."""
 _HIGHEST_MS = 1 << 53
 _LATEST_STEP_MS = 1 << 47  # the year 6429; `datetime` ends with 9999
-_STEP_FIELDS = {"publish": str, "message": str, "topic": str, "left_out": int, "kafka": dict}
+_STEP_FIELDS = {
+    "publish": str,
+    "message": str,
+    "topic": str,
+    "left_out": int,
+    "kafka": dict,
+    "code": int,
+    "protocol": int,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +39,7 @@ class TraceSwitch:
     trace: str
     """The trace id."""
     client_id: str | None
-    """Trace the messages from and to this client."""
+    """Trace this client: its connections, its subscriptions, and the messages from and to it."""
     filter: str | None
     """Trace the messages that match this filter. If both criteria are set, either is enough."""
     until_ms: int

@@ -36,6 +36,7 @@ from sluicemq.formats.topics import candidate_keys, shape_of
 # %%
 spark = (
     SparkSession.builder.master("local[1]")
+    .config("spark.driver.host", "127.0.0.1")  # or Spark listens on this machine's network address
     .config("spark.ui.enabled", "false")
     .config("spark.sql.shuffle.partitions", "1")
     .getOrCreate()

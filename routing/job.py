@@ -34,6 +34,7 @@ from routing.errors import HooksError, RoutingError
 from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.failure_log import FailureLog
 from routing.hooks.hooks import Hooks
+from routing.hooks.trials import HookTrials
 from routing.pipeline import route
 from routing.records import stream_publishes, write_records
 from routing.report_log import ReportLog
@@ -417,6 +418,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         _write_line(sys.stderr, f"The router has not started: {error}")
         spark.stop()
         return 1
+    if hooks is not None:
+        hooks.trials = HookTrials(spark, settings.kafka, settings.topics, lambda: hooks.configuration)
     jvm = Jvm(spark)
     supervisor = _supervisor(spark, jvm, settings, hooks, format)
     for number in (signal.SIGTERM, signal.SIGINT):

@@ -114,7 +114,9 @@ def persisted_sink(settings: Settings) -> Sink:
         )
 
     source = Source(settings.kafka, settings.topics, settings.topics.persisted, settings.trigger)
-    return Sink(SESSION_SINK, PYTHON_WORKERS, supervised, settings.interval_ms, source)
+    return Sink(
+        SESSION_SINK, PYTHON_WORKERS, supervised, settings.interval_ms, source, settings.store.limits.messages
+    )
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -100,6 +100,8 @@ class Sink:
     """The batch interval."""
     source: Source | None = None
     """Without it, the sink neither checks its access nor reports its status."""
+    queue_limit: int | None = None
+    """For the status of the session sink."""
 
 
 def start_triggered(
@@ -258,7 +260,9 @@ class _Running:
 
     def start_reporting(self) -> None:
         if (source := self.sink.source) and source.is_continuous:
-            self._reporter = StatusReporter(source.kafka, source.topics.states, self.sink.name)
+            self._reporter = StatusReporter(
+                source.kafka, source.topics.states, self.sink.name, self.sink.queue_limit
+            )
 
     def stop_reporting(self, process_failure: str | None) -> None:
         if self._reporter:

@@ -38,7 +38,7 @@ _shared_producer = lru_cache(maxsize=1)(new_best_effort_producer)  # one for all
 class StatusReporter:
     """Reports from its own thread, from construction until `close`."""
 
-    def __init__(self, kafka: Kafka, topic: str, name: str) -> None:
+    def __init__(self, kafka: Kafka, topic: str, name: str, queue_limit: int | None = None) -> None:
         self._round_trip = round_trip(kafka)
         self._state = SinkState(
             name,
@@ -48,6 +48,7 @@ class StatusReporter:
             "starting",
             installed_version(),
             record_format=NEWEST_FORMAT,
+            queue_limit=queue_limit,
         )
         self._sink: Watched | None = None
         self._health = Health()

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, fields
 from typing import Literal
 
 from telemetry.drop_ranking import DropRanking
+from telemetry.refusals import Refusals
 
 DROPPED = (
     "dropped_publishes",
@@ -123,6 +124,8 @@ class Counters:
     """Publishes rejected because the disk was below its reserve."""
     retained_not_stored: int = 0
     """Messages above that quota that could not be rejected, and were published without RETAIN."""
+    unauthorized_subscriptions: int = 0
+    """Filters denied by authorization rules, or by the list of denied filters."""
     subscriptions_over_quota: int = 0
     """Filters rejected by a client's subscription quotas."""
     dropped_slow: int = 0
@@ -161,6 +164,8 @@ class Counters:
     """Edges declared lost because their lease expired."""
     ranking: DropRanking = field(default_factory=DropRanking, compare=False, repr=False)
     """Whose messages were dropped."""
+    refusals: Refusals = field(default_factory=Refusals, compare=False, repr=False)
+    """Whose filters and publishes were refused."""
 
     def drop(self, counter: str, name: str, count: int = 1) -> None:
         """Count messages of a client or a share group in one of `DROPPED`."""
@@ -179,7 +184,7 @@ class Counters:
 
     def as_dict(self) -> dict[str, int]:
         """All counters by name."""
-        return {one.name: getattr(self, one.name) for one in fields(self) if one.name != "ranking"}
+        return {counter.name: getattr(self, counter.name) for counter in fields(self) if counter.compare}
 
 
 def dropped(counters: Mapping[str, int]) -> int:

@@ -63,6 +63,13 @@ class DropRanking:
             ranked = sorted(self._entries.items(), key=lambda item: -item[1].count)
             return tuple(ClientDrops(*key, one.count, one.last_at_ms) for key, one in ranked[:most])
 
+    def of(self, name: str) -> tuple[ClientDrops, ...]:
+        """The entries of one client or group."""
+        wanted = shortened(name)
+        with self._lock:
+            found = [(key, entry) for key, entry in self._entries.items() if key[0] == wanted]
+        return tuple(ClientDrops(*key, entry.count, entry.last_at_ms) for key, entry in found)
+
     def _evict(self) -> None:
         ranked = sorted(self._entries.items(), key=lambda item: -item[1].count - item[1].missed)
         _, highest = ranked[KEPT]

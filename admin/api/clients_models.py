@@ -9,6 +9,9 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from admin.api.explanations import explain
 from admin.clients.queued import ApplicationMessages, DeviceMessages
+from admin.cluster.drops import describe_drop
+from contracts.client_activity import ClientActivity, Refusal, Traffic
+from contracts.client_drops import ClientDrops
 from contracts.session_event import NEVER, Subscription
 from contracts.session_record import CONNECTED, SessionRecord, StoredWill
 from contracts.subscription_record import SubscriptionRecord
@@ -178,6 +181,40 @@ class ClientDetailsModel(_Session):
                 "explanation": explain(session, len(subscriptions), messages, will, epoch_ms()),
             }
         )
+
+
+class DropsModel(BaseModel):
+    """The messages from or to a client that were dropped for one reason."""
+
+    reason: str
+    description: str
+    count: int
+    """A lower bound if very many clients have had drops."""
+    last_at_ms: int
+
+
+class ActivityModel(BaseModel):
+    """What a client has done, as its current or last node knows it."""
+
+    traffic: Traffic | None
+    """Since its CONNECT; null while it is offline."""
+    drops: list[DropsModel]
+    refusals: list[Refusal]
+    """Its last few refused filters and publishes, newest first."""
+
+    @classmethod
+    def of(cls, activity: ClientActivity, from_queue: list[ClientDrops]) -> ActivityModel:
+        """Combine the node's answer with the drops that the session sink has reported."""
+        drops = [_drops("node", entry) for entry in activity.drops]
+        drops += [_drops("sink", entry) for entry in from_queue]
+        return cls(traffic=activity.traffic, drops=drops, refusals=list(activity.refusals))
+
+
+def _drops(component: str, drops: ClientDrops) -> DropsModel:
+    description = describe_drop(component, drops.reason)
+    return DropsModel(
+        reason=drops.reason, description=description, count=drops.count, last_at_ms=drops.last_at_ms
+    )
 
 
 def _will(stored: StoredWill) -> WillModel:

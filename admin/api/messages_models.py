@@ -119,11 +119,13 @@ class RetainedModel(BaseModel):
     node: str
     published_at_ms: int
     expires_at_ms: int | None
+    preview: str | None = None
+    """On request, the beginning of a payload of up to 64 KiB: as text, or else in hexadecimal."""
 
     @classmethod
-    def of(cls, message: RetainedMessage) -> RetainedModel:
+    def of(cls, message: RetainedMessage, preview: str | None = None) -> RetainedModel:
         """Convert an index entry."""
-        return cls.model_validate(_fields(message))
+        return cls.model_validate({**_fields(message), "preview": preview})
 
 
 class PayloadModel(BaseModel):

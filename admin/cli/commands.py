@@ -28,6 +28,7 @@ _BY_TASK = {
     },
     "Observe": {
         "status": "status:status",
+        "explain": "explain:explain",
         "trace": "trace:trace",
         "messages": "messages:messages",
         "dead-letters": "dead_letters:app",

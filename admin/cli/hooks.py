@@ -84,6 +84,8 @@ def _run_job(options: list[str]) -> list[dict[str, Any]]:
         found = json.loads(result.read_text())
     if "error" in found:
         raise AdminError(f"{found['error'].rstrip('.')}.")
+    for warning in found.get("warnings", ()):
+        notify(f"Warning: {warning}.")
     return list(found["messages"])
 
 

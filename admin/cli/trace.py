@@ -21,7 +21,7 @@ from admin.cli.kafka_options import (
     checked_connection,
 )
 from admin.errors import UsageError
-from admin.traced_messages import TracedMessage, TracedMessages, describe_step, step_time_ms
+from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
 from admin.traces import Trace
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import LONGEST_SECONDS
@@ -36,7 +36,7 @@ MAX_MESSAGES = 12
 """Messages shown at a time, newest last."""
 MAX_KEPT = 10_000
 """Messages kept in memory."""
-_STYLES = {"acknowledged": "green", "dropped": "red", "refused": "red", "queued": "yellow"}
+_STYLES = {"acknowledged": "green", "queued": "yellow"}
 
 
 class TraceView(TracedMessages):
@@ -59,6 +59,8 @@ class TraceView(TracedMessages):
 def tree_of(message: TracedMessage) -> Tree:
     """One message's steps as a tree."""
     first = message.steps[0]
+    if message.is_of_client:
+        return Tree(line_of(0, first))
     head = Text("message ").append(message.label or "(rejected)", style="bold").append(" on ")
     tree = Tree(head.append_text(plain(first.get("topic"))))
     for after_ms, step in message.ordered():
@@ -70,7 +72,7 @@ def line_of(after_ms: float, step: dict[str, Any]) -> Text:
     """One step as one line."""
     at = datetime.fromtimestamp(step_time_ms(step) / 1_000, UTC).strftime("%H:%M:%S.%f")[:-3]
     line = Text(f"{at} {after_ms:+9.1f} ms  ", style="dim")
-    line.append(f"{step['step']:<13}", style=_STYLES.get(step["step"], "none"))
+    line.append(f"{step['step']:<13}", style="red" if is_failure(step) else _STYLES.get(step["step"], "none"))
     return line.append_text(plain(describe_step(step)))
 
 
@@ -78,7 +80,8 @@ def trace(
     kafka: KafkaServers = None,
     kafka_config: KafkaConfig = None,
     client: Annotated[
-        str | None, typer.Option(help="Trace messages from and to this client id.", show_default=False)
+        str | None,
+        typer.Option(help="Trace this client id: connects, subscriptions and messages.", show_default=False),
     ] = None,
     topic: Annotated[
         str | None,
@@ -90,7 +93,7 @@ def trace(
 ) -> None:
     """Trace messages live, with timings: PUBLISH, Kafka, router, delivery and acknowledgement.
 
-    The trace covers all gateways and never includes payloads. Ctrl-C stops it early.
+    The trace covers all gateways and never includes payloads or passwords. Ctrl-C stops it early.
     """
     if not client and not topic:
         raise UsageError("Nothing to trace: give --client, --topic or both.")

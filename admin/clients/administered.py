@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Protocol
+from functools import partial
 
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands, CommandSender
 from admin.clients.delayed import Outcome, Pending
@@ -13,17 +13,17 @@ from admin.clients.errors import (
     ClusterTimeoutError,
     ConflictError,
     NotFoundError,
-    NotReadyError,
     RejectedError,
 )
 from admin.clients.follower import KafkaFollower
 from admin.clients.outcomes import recorded
+from admin.clients.payloads import PayloadReader, Payloads
 from admin.clients.publishing import MessagePublisher, Publisher
 from admin.clients.queued import QueueCounter, QueuedMessages
-from admin.clients.retained import Place
+from admin.clients.topic_watch import TopicWatch, read_publishes
 from admin.clients.view import ClusterView, follow_cluster
 from admin.clients.writing import Writer
-from contracts import delayed_record, retained_record
+from contracts import delayed_record
 from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
@@ -31,10 +31,8 @@ from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
 from contracts.session_record import CONNECTED
 from contracts.subscription_record import SubscriptionRecord
 from identity.changes import record_change
-from kafkaio import Kafka, KafkaException
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
-from sluicemq.formats.errors import RecordError, TopicError
+from kafkaio import Kafka
+from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
 from sluicemq.kafka.timeouts import round_trip
 from stores.port import Store
@@ -52,39 +50,6 @@ _LAG_SECONDS = 1.0  # by which the view of another admin server may be ahead
 _RETRY_SECONDS = 0.3  # lets a client finish connecting or disconnecting
 
 
-class PayloadReader(Protocol):
-    """The interface of `Payloads`."""
-
-    def read(self, topic: str, place: Place) -> PublishRecord:
-        """Read a topic's retained message. Blocking."""
-
-
-class Payloads:
-    """Reads complete retained messages from Kafka by offset. Thread-safe."""
-
-    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topic = kafka, topics.retained
-
-    def read(self, topic: str, place: Place) -> PublishRecord:
-        """Read the retained message at a partition and offset.
-
-        Raises:
-            NotReadyError: Kafka is unavailable.
-            NotFoundError: The message has just been replaced.
-        """
-        try:
-            ranges = RangeReader(self._kafka)
-            found = ranges.at(self._topic, place.partition, [place.offset])
-        except KafkaException as error:
-            raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
-        try:
-            message = found[place.offset]
-            record = retained_record.decode(message.key(), message.value(), record_headers(message)).record
-        except (KeyError, RecordError):
-            raise NotFoundError(f"the retained message on {topic!r} is being replaced: try again") from None
-        return record
-
-
 @dataclass
 class AdministeredClients:
     """The client operations behind the API's routes."""
@@ -98,6 +63,7 @@ class AdministeredClients:
     """Releases all resources."""
     limit: Callable[[float, float], float] = lambda seconds, _: seconds
     """Extends a limit in seconds by a number of round trips to Kafka."""
+    topics: TopicWatch | None = None
 
     def disconnect(self, client_id: str) -> None:
         """Disconnect a client.
@@ -299,14 +265,16 @@ def open_clients(kafka: Kafka, prefix: str, open_store: Callable[[], Store] | No
     topics = KafkaTopics(prefix)
     view, following = follow_cluster(kafka, topics)
     waiting, writer = QueuedMessages(kafka, topics, open_store), Writer(kafka)
+    watch = TopicWatch(view, partial(read_publishes, kafka, topics.publishes))
     following.start()
     return AdministeredClients(
         view, Commands(kafka, topics, writer), Publisher(kafka, topics, writer), Payloads(kafka, topics), waiting,
-        lambda: _close(following, waiting), round_trip(kafka).limit,
+        lambda: _close(following, waiting, watch), round_trip(kafka).limit, watch,
     )  # fmt: skip
 
 
-def _close(following: KafkaFollower, waiting: QueuedMessages) -> None:
+def _close(following: KafkaFollower, waiting: QueuedMessages, watch: TopicWatch) -> None:
+    watch.close()
     following.stop()
     waiting.close()
 

@@ -71,3 +71,11 @@ def follow_cluster(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, Kafk
     }
     view.follower = following = KafkaFollower(kafka, views, view.lock)
     return view, following
+
+
+def follow_sessions(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, KafkaFollower]:
+    """Like `follow_cluster`, without retained and delayed messages."""
+    view = ClusterView()
+    views = {topics.sessions: view.take_session, topics.subscriptions: view.take_subscription}
+    view.follower = following = KafkaFollower(kafka, views, view.lock)
+    return view, following

@@ -17,6 +17,7 @@ from admin.cluster.kafka import KafkaObserver
 from admin.cluster.maintenance import drain_node, remove_node
 from admin.cluster.nodes import TablePartition, table_version
 from admin.cluster.overview import Overview, overview
+from admin.cluster.questions import Questions
 from admin.cluster.readers import Readers
 from admin.cluster.recent import RecentSamples, Sample
 from admin.cluster.running_traces import RunningTraces
@@ -68,6 +69,7 @@ class ObservedCluster:
         self.readers = Readers(self.kafka, self.names, self._reader.view, self.sinks)
         self.recent = RecentSamples(self._sample)
         self.traces = RunningTraces(partial(Trace, settings.kafka, self.names))
+        self.questions = Questions(settings.kafka, self.names, self._reader.view)
         self._counted: tuple[Census | None, str | None] = None, None
         self._counted_until = 0.0
         self._counting = threading.Lock()

@@ -16,6 +16,7 @@ LABELS = {
     "protocol_errors": "Clients disconnected: protocol error",
     "deliveries_stalled": "Deliveries stalled: client does not acknowledge",
     "disconnected_slow": "Clients disconnected: queue full",
+    "unauthorized_subscriptions": "Filters rejected: not authorized",
     "bytes_received": "Bytes received from clients",
     "bytes_sent": "Bytes sent to clients",
     "publishes": "Publishes received",

@@ -80,7 +80,7 @@ def most_dropped_of(view: StateView) -> list[MostDropped]:
             "group" if is_group(name) else "client",
             name,
             reason,
-            _describe(component, reason),
+            describe_drop(component, reason),
             sum(one.count for one in same),
             max(one.last_at_ms for one in same),
         )
@@ -96,7 +96,9 @@ def drops_of(view: StateView) -> list[Drops]:
         if count:
             counts[component, reason][name] += count
     found = [
-        Drops(component, reason, _describe(component, reason), by_name.total(), dict(by_name.most_common()))
+        Drops(
+            component, reason, describe_drop(component, reason), by_name.total(), dict(by_name.most_common())
+        )
         for (component, reason), by_name in counts.items()
     ]
     return sorted(found, key=lambda one: (-one.count, one.description))
@@ -113,6 +115,6 @@ def _reported(view: StateView) -> Iterator[tuple[str, str, str, int]]:
         yield from (("integration", name, "dropped", worker.dropped) for worker, _ in workers)
 
 
-def _describe(component: str, reason: str) -> str:
+def describe_drop(component: str, reason: str) -> str:
     """A newer release may have further reasons."""
     return _LABELS[component].get(reason, f"Dropped by the {component}: {reason}")

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from admin.clients.errors import ConflictError, NotFoundError
 from admin.errors import KafkaUnavailableError
-from admin.traced_messages import TracedMessage, TracedMessages, describe_step, step_time_ms
+from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
 from admin.traces import Trace
 from contracts.trace_record import MAX_TRACES
 from identity.changes import record_change
@@ -31,11 +31,12 @@ class TraceStep:
     after_ms: float
     """Since the message's first step."""
     description: str
+    is_failure: bool = False
 
 
 @dataclass(frozen=True)
 class MessageTrace:
-    """A message and its steps, in time order."""
+    """A message and its steps, in time order. A step in a client's life, such as its CONNECT, has an empty topic."""
 
     topic: str
     position: str | None
@@ -141,7 +142,8 @@ class RunningTraces:
 def _message(message: TracedMessage) -> MessageTrace:
     ordered = list(message.ordered())
     steps = [
-        TraceStep(step["step"], round(after, 1), describe_step(step)) for after, step in ordered[:MAX_STEPS]
+        TraceStep(step["step"], round(after, 1), describe_step(step), is_failure(step))
+        for after, step in ordered[:MAX_STEPS]
     ]
     topic = next((step["topic"] for step in message.steps if step.get("topic")), "")
     at_ms = round(step_time_ms(ordered[0][1]))

@@ -34,6 +34,8 @@ class Cell:
     mono: bool = False
     multiline: bool = False
     """Whether line breaks in the text and the note are kept."""
+    indent: int = 0
+    """Its depth in a tree."""
 
 
 @dataclass(frozen=True)

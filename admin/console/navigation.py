@@ -25,6 +25,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
             MenuItem("/clients", "Clients"),
             MenuItem("/subscriptions", "Subscriptions"),
             MenuItem("/shared-subscriptions", "Shared subscriptions"),
+            MenuItem("/topics", "Topics"),
             MenuItem("/retained", "Retained messages"),
             MenuItem("/delayed", "Delayed messages"),
             MenuItem("/stored-messages", "Stored messages"),
@@ -54,6 +55,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
         (
             MenuItem("/nodes", "Nodes"),
             MenuItem("/router", "Router"),
+            MenuItem("/hooks", "Hooks"),
             MenuItem("/integrations", "Integrations"),
             MenuItem("/kafka-topics", "Kafka topics"),
             MenuItem("/kafka-groups", "Consumer groups"),

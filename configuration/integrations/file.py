@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import tomllib
 from collections.abc import Iterator
 from difflib import get_close_matches
 from pathlib import Path
@@ -17,6 +16,7 @@ from configuration.integrations.kafka import FromKafka, ToKafka, check_loops
 from configuration.integrations.values import Table
 from configuration.integrations.webhook import Webhook
 from sluicemq.formats.text_files import TextFileError, read_text
+from sluicemq.formats.toml_files import TomlError, parse_toml
 from telemetry.escaping import printable
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
@@ -67,10 +67,10 @@ class Integrations(Table):
 def read_integrations(file: Path) -> Integrations:
     """Read the file, but not the secrets and certificates that it names; raises `ConfigurationError`."""
     try:
-        return Integrations.model_validate(tomllib.loads(read_text(file)), context=file.absolute().parent)
+        return Integrations.model_validate(parse_toml(read_text(file)), context=file.absolute().parent)
     except TextFileError as error:
         raise ConfigurationError(f"{error}.") from None
-    except tomllib.TOMLDecodeError as error:
+    except TomlError as error:
         raise ConfigurationError(f"{file} is not TOML: {error}.") from None
     except ValidationError as error:
         raise ConfigurationError(printable(f"{file}: {'. '.join(_describe(error))}.")) from None

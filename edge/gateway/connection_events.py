@@ -75,6 +75,8 @@ class ConnectionEvents:
 
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
         """Wait for a place."""
+        if (tracer := connection.tracer) is not None:
+            tracer.connect(event.packet, connection.host)
         start = partial(self._connect, connection, event)
         self._admission.connect_received(connection, event.packet.client_id, start)
 
@@ -108,6 +110,8 @@ class ConnectionEvents:
         if self._rates is not None:
             self._rates.accepted(connection)
         self._clients.connected(connection)
+        if (tracer := connection.tracer) is not None and connection.handle is not None:
+            tracer.accepted(connection, session_present=connection.handle.session_present)
         if connection.handle is None or not connection.handle.is_provisional:
             self.registered(connection)
 
@@ -150,6 +154,8 @@ class ConnectionEvents:
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
         """Return the connection's budgets, and end its session."""
+        if (tracer := connection.tracer) is not None:
+            tracer.ended(connection, connection.core, event)
         self._drain_budget += self._draining.pop(connection, 0)
         if connection.core.queued:  # a share group takes back its own, which have a tag
             unsent = (one for one in connection.core.session.outbound.unfinished() if not one.packet_id)

@@ -51,7 +51,7 @@ class Connection(Wire):
 
     __slots__ = (
         "_alias_maximum", "_aliases", "_inbound", "_is_persistent", "_outbound", "_receive_maximum", "_sent_aliases",
-        "_session", "is_answering", "may_receive",
+        "_session", "is_answering", "last_in_at", "last_out_at", "may_receive", "messages_in", "messages_out",
     )  # fmt: skip
 
     def __init__(
@@ -67,6 +67,10 @@ class Connection(Wire):
         """Whether the connection has ended, but its transport stays open for the answers to accepted publishes."""
         self.may_receive: Callable[[str], bool] | None = None
         """If set, a message is delivered only if this allows its topic."""
+        self.messages_in = self.messages_out = 0
+        """The PUBLISH packets that it has read, and written."""
+        self.last_in_at = self.last_out_at = 0.0
+        """When the last one was read, and when the last one was offered."""
         self._use_session(session)
 
     def _use_session(self, session: Session) -> None:
@@ -163,11 +167,13 @@ class Connection(Wire):
             if self._sent_aliases is not None:
                 frame = self._aliased_frame(outgoing, flags, subscription_ids, remaining, frame)
             self._output.append(frame)
+            self.messages_out += 1
+            self.last_out_at = now or self._now
             return _SENT
         head, tail = outgoing.shared_parts(flags, subscription_ids, remaining)
         if len(head) + len(tail) + (2 if qos else 0) > self._peer_maximum:
             return DeliveryOutcome.DROPPED_TOO_LARGE  # [MQTT-3.1.2-24]
-        delivery = Delivery(outgoing, qos, retain, subscription_ids)
+        delivery = Delivery(outgoing, qos, retain, subscription_ids, now or self._now)
         if not qos or self._outbound.begin(delivery):
             self._write_delivery(delivery, head, tail)
             return _SENT
@@ -229,7 +235,7 @@ class Connection(Wire):
         remaining = outgoing.remaining(self._now)
         if remaining == 0 and not dup:
             return DeliveryOutcome.DROPPED_EXPIRED  # [MQTT-3.3.2-5]
-        delivery = Delivery(outgoing, qos, retain, subscription_ids, is_logged=True)
+        delivery = Delivery(outgoing, qos, retain, subscription_ids, self._now, is_logged=True)
         head, tail = self._parts_of(delivery, remaining)
         if len(head) + len(tail) + 2 > self._peer_maximum:
             return DeliveryOutcome.DROPPED_TOO_LARGE  # [MQTT-3.1.2-25]
@@ -247,7 +253,9 @@ class Connection(Wire):
         """
         if not self.can_deliver_as(packet_id):
             raise LocalProtocolError(f"packet identifier {packet_id} cannot be used now")
-        delivery = Delivery(outgoing, 2, is_logged=True, is_received=True, is_released=is_recorded)
+        delivery = Delivery(
+            outgoing, 2, offered_at=self._now, is_logged=True, is_received=True, is_released=is_recorded
+        )
         self._outbound.begin_as(delivery, packet_id)
         if is_recorded:
             self._send(PubRel(packet_id))
@@ -263,6 +271,8 @@ class Connection(Wire):
         self, delivery: Delivery, head: bytes, tail: bytes | SharedTail, *, dup: bool = False
     ) -> None:
         """Write an encoded delivery with its packet identifier, re-encoding it if a topic alias applies."""
+        self.messages_out += 1
+        self.last_out_at = delivery.offered_at
         if self._sent_aliases is not None:
             message, flags = delivery.message, self._frame_flags | delivery.qos << 1 | delivery.retain
             aliased = self._sent_aliases.shared_parts(
@@ -386,6 +396,8 @@ class Connection(Wire):
     # Messages from the peer -------------------------------------------------------------------------------------------
 
     def _on_publish(self, packet: Publish) -> None:
+        self.messages_in += 1
+        self.last_in_at = self._now
         if packet.properties is not NO_PROPERTIES:
             self._take_publish_properties(packet, packet.properties)
         if packet.qos and not self._begin_inbound(packet):

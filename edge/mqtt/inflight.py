@@ -96,6 +96,8 @@ class Delivery:
     """The RETAIN flag."""
     subscription_ids: tuple[int, ...] = ()
     """The receiver's identifiers for the subscriptions that matched."""
+    offered_at: float = 0.0
+    """When it was sent or queued."""
     packet_id: int = 0
     """0 until it is sent for the first time."""
     is_released: bool = False

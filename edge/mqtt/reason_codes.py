@@ -126,6 +126,14 @@ def suback_code(reason: int, *, is_v5: bool) -> int:
     return reason if is_v5 or reason < FAILURE else FAILURE
 
 
+def code_name(code: int) -> str:
+    """Its name in lower case, such as `not_authorized`; its number if it is unknown."""
+    try:
+        return ReasonCode(code).name.lower()
+    except ValueError:
+        return f"0x{code:02x}"
+
+
 def connack_code(reason: int) -> int:
     """The nearest reason code that an MQTT 5.0 CONNACK may carry."""
     if reason in ALLOWED_CODES[PacketType.CONNACK]:

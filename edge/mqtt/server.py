@@ -70,13 +70,19 @@ class ServerConnection(Connection):
         "_response_client_id",
         "_server_keep_alive",
         "_window",
+        "is_rejected",
         "limits",
+        "requested_id",
     )
 
     _side: ClassVar[Side] = Side.SERVER
 
     def __init__(self, limits: ServerLimits, now: float | None = None) -> None:
         self.limits = limits
+        self.requested_id = ""
+        """The client id of its CONNECT, even if that is invalid."""
+        self.is_rejected = False
+        """Whether its CONNECT was rejected."""
         self._deadline_from = now
         self._keep_alive = 0
         self._needs_client_id = False
@@ -175,6 +181,7 @@ class ServerConnection(Connection):
         super().receive_data(data, now)
 
     def _on_connect(self, packet: Connect) -> None:
+        self.requested_id = packet.client_id
         self._use_version(packet.version)
         self._enter(State.AWAITING_ACCEPT)
         if packet.version is V5:
@@ -278,6 +285,7 @@ class ServerConnection(Connection):
             )  # section 3.14.2.2.2
         was_open = self.state is State.CONNECTED
         self._events.append(DisconnectReceived(packet.reason_code, packet.properties))
+        self.end_detail = "the client sent DISCONNECT"
         # Only 0x00 discards the will [MQTT-3.14.4-3].
         self._end(packet.reason_code, will_wanted=was_open and packet.reason_code != ReasonCode.SUCCESS)
 
@@ -390,6 +398,8 @@ class ServerConnection(Connection):
     """Its name in earlier releases."""
 
     def _reject(self, reason: int, reason_string: str | None) -> None:
+        self.is_rejected = True
+        self.end_detail = reason_string or self.end_detail
         if self._version is V5:
             self._send(ConnAck(False, connack_code(reason), explained(reason_string)))
         elif return_code(reason) is not None:

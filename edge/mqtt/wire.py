@@ -49,6 +49,7 @@ class Wire:
         "_receivable",
         "_version",
         "close_wanted",
+        "end_detail",
         "state",
     )
 
@@ -70,6 +71,8 @@ class Wire:
         self._may_explain = True
         self.close_wanted = False
         """True: write what ``data_to_send`` has, then close the transport."""
+        self.end_detail = ""
+        """What the reason code of its end leaves unsaid, for operators."""
         self._enter(state)
 
     # What the I/O side calls ------------------------------------------------------------------------------------------
@@ -105,6 +108,11 @@ class Wire:
     def version(self) -> ProtocolVersion:
         """The protocol version; meaningless before CONNECT."""
         return self._version
+
+    @property
+    def last_packet_at(self) -> float:
+        """When the peer's last packet was read."""
+        return self._last_packet_at
 
     # Reading and ending -----------------------------------------------------------------------------------------------
 
@@ -145,6 +153,7 @@ class Wire:
 
     def _fail(self, error: RemoteProtocolError) -> None:
         """The one place where a peer's fault becomes a reason code on the wire [MQTT-4.13.1-1]."""
+        self.end_detail = error.message
         if self.state is State.CONNECTED and self._version is ProtocolVersion.V5:
             self._say_goodbye(Disconnect(error.reason_code, explained(error.message)))
         self._end(error.reason_code, will_wanted=self.state is State.CONNECTED)

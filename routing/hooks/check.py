@@ -1,6 +1,6 @@
 """The Spark job behind `sluicemq hooks check`: validates a hooks file and applies it to recent messages.
 
-It writes nothing to Kafka. Its result is a JSON file with `error`, or with `messages`.
+It writes nothing to Kafka. Its result is a JSON file with `error`, or with `messages` and `warnings`.
 """
 
 from __future__ import annotations
@@ -109,6 +109,7 @@ def main() -> int:
         spark.sparkContext.setLogLevel("FATAL")
         try:
             hooks = Hooks.load(spark, Path(given.hooks), topics)
+            result["warnings"] = hooks.configuration.warnings
             if given.kafka:
                 kafka = KafkaConnection.load(given.kafka, given.kafka_config)
                 result["messages"] = effects(

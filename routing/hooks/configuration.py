@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,9 +10,11 @@ from typing import Any
 from contracts.routed_record import MAX_RULES
 from routing.errors import HooksError
 from sluicemq.formats.text_files import MIB, TextFileError, read_text
+from sluicemq.formats.toml_files import TomlError, parse_toml
 
 DROP, SKIP = "drop", "skip"
 """When a transformation fails on a message: the message is dropped, or it passes unchanged."""
+NO_HOOKS = "the hooks file has no transformation and no rule, so every message passes unchanged"
 
 
 @dataclass(frozen=True)
@@ -70,6 +71,11 @@ class Rule:
     kafka_topic: str | None = None
     """Where its messages go instead of to subscribers."""
 
+    @property
+    def title(self) -> str:
+        """What reports call it."""
+        return f"rule {self.name}"
+
 
 @dataclass(frozen=True)
 class HooksConfiguration:
@@ -79,6 +85,27 @@ class HooksConfiguration:
     transformations: tuple[Transformation, ...] = ()
     rules: tuple[Rule, ...] = ()
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether it does nothing to any message."""
+        return not self.transformations and not self.rules
+
+    @property
+    def warnings(self) -> list[str]:
+        """What its author may not expect."""
+        if self.is_empty:
+            return [NO_HOOKS]
+        if not self.transformations:
+            return []
+        found = [
+            "a retained message bypasses the transformations, so a later subscriber gets it as it was published"
+        ]
+        if self.rules:
+            found.append(
+                "rules see only what the transformations leave, so they cannot copy a dropped message"
+            )
+        return found
+
 
 def read_configuration(file: Path) -> HooksConfiguration:
     """Read the configuration. SQL file paths are relative to it.
@@ -87,8 +114,8 @@ def read_configuration(file: Path) -> HooksConfiguration:
         HooksError: The file is unreadable or invalid.
     """
     try:
-        content = tomllib.loads(_text(file))
-    except tomllib.TOMLDecodeError as error:
+        content = parse_toml(_text(file))
+    except TomlError as error:
         raise HooksError(f"{file} is not TOML: {error}") from None
     _Entry(str(file), content).only("lookups", "transformations", "rules")
     lookups = content.get("lookups", {})

@@ -16,7 +16,9 @@ from contracts import hook_failure_record
 from contracts.drop_record import HOOK_FAILURE, Drop
 from contracts.hook_failure_record import HookFailure
 from contracts.kafka_topics import KafkaTopics
+from contracts.state_record import HookState
 from kafkaio import Kafka
+from routing.hooks.configuration import DROP, HooksConfiguration
 from routing.report_log import ReportLog
 from telemetry.escaping import printable
 from telemetry.health import Failure
@@ -25,6 +27,7 @@ WARNING_SECONDS = 300.0
 """How long status shows a hook's last failure."""
 _LOG_INTERVAL = 10.0  # seconds between the lines about one hook
 _TOPIC_CHARACTERS = 200
+_DEFINITION_CHARACTERS = 500  # the status record repeats them every few seconds
 
 _log = logging.getLogger(__name__)
 
@@ -74,6 +77,24 @@ class FailureTally(Collector):
         oldest = self._clock() - WARNING_SECONDS
         recent = [str(tally) for tally in self._tallies.copy().values() if tally.at > oldest]
         return Failure("; ".join(recent)) if recent else None
+
+    def states(self, configuration: HooksConfiguration) -> tuple[HookState, ...]:
+        """The hooks in their order, with their failures."""
+        hooks = [
+            HookState(step.name, step.sql.text if step.sql else str(step.function), step.on_error == DROP)
+            for step in configuration.transformations
+        ]
+        hooks += [
+            HookState(rule.title, rule.sql.text, False, rule.kafka_topic) for rule in configuration.rules
+        ]
+        return tuple(map(self._with_failures, hooks))
+
+    def _with_failures(self, hook: HookState) -> HookState:
+        hook = replace(hook, definition=hook.definition.strip()[:_DEFINITION_CHARACTERS])
+        if (tally := self._tallies.get(hook.name)) is None:
+            return hook
+        topic = tally.last.topic[:_TOPIC_CHARACTERS]
+        return replace(hook, failures=tally.count, last_error=tally.last.error, last_error_topic=topic)
 
     def collect(self) -> Iterator[Metric]:
         """Two series for each hook that has failed."""

@@ -63,7 +63,7 @@ def apply_rules(
         row = F.when(result["value"].isNotNull(), _derived(rule, result["value"]))
         if reports_to is not None:
             error = F.coalesce(result["error"], F.when(current["at"] == at, current["error"]))
-            report = as_report(itself, f"rule {rule.name}", error, F.lit(False), reports_to)
+            report = as_report(itself, rule.title, error, F.lit(False), reports_to)
             row = row.when(error.isNotNull(), report)
         made.append(row)
     repeated = _repeat_for_rules(messages, conditions)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 
 from contracts.sizing import ROUTES_PER_DEVICE, devices_for_heap
-from contracts.state_record import POSITION_CHECK
+from contracts.state_record import HOOKS_CHECK, POSITION_CHECK
+from routing.hooks.configuration import NO_HOOKS
 from routing.supervision.router_stats import STANDBY
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
@@ -98,10 +99,11 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         return Failure(place) if place and stats.state != STANDBY else None
 
     def hooks() -> Failure | None:
-        error = supervisor.hooks.error if supervisor.hooks else None
-        return (
-            Failure(f"the edited hooks are rejected, and the previous ones apply: {error}") if error else None
-        )
+        if supervisor.hooks is None:
+            return None
+        if error := supervisor.hooks.error:
+            return Failure(f"the edited hooks are rejected, and the previous ones apply: {error}")
+        return Failure(NO_HOOKS) if supervisor.hooks.configuration.is_empty else None
 
     def drops() -> Failure | None:
         error = None if supervisor.stats.state == STANDBY else supervisor.report_error
@@ -115,7 +117,7 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         "broadcast": broadcast,
         "slots": slots,
         POSITION_CHECK: position,
-        "hooks": hooks,
+        HOOKS_CHECK: hooks,
         "drops": drops,
     }
     if supervisor.hooks and supervisor.hooks.failures:

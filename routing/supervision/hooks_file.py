@@ -12,16 +12,21 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.errors import PySparkException
 
+from contracts.state_record import HookState
 from routing.errors import HooksError
 from routing.failures import Failure
-from routing.hooks.configuration import HooksConfiguration, read_configuration
-from routing.hooks.failure_log import FailureLog
+from routing.hooks.configuration import NO_HOOKS, HooksConfiguration, read_configuration
+from routing.hooks.failure_log import FailureLog, FailureTally
 from routing.hooks.hooks import Hooks, ReplacedHooks
 from routing.supervision.planning import QueryPlan
+
+if TYPE_CHECKING:
+    from routing.hooks.trials import HookTrials
 
 POLL_SECONDS = 1.0
 """An edit counts once two polls have read the same, because editors truncate a file before they write it."""
@@ -32,7 +37,7 @@ _log = logging.getLogger(__name__)
 
 
 class HooksFile:
-    """The hooks in effect. For the supervisor's thread; any thread may read `error`."""
+    """The hooks in effect. For the supervisor's thread; any thread may read `error`, `configuration` and `states`."""
 
     def __init__(
         self, file: Path, validate: Callable[[HooksConfiguration], None], failures: FailureLog | None = None
@@ -41,11 +46,23 @@ class HooksFile:
         self._file, self._validate, self.failures = file, validate, failures
         self._hooks = Hooks(read_configuration(file))
         validate(self._hooks.configuration)
+        self._warn_if_empty(self._hooks.configuration)
         self._seen: HooksConfiguration | str = self._hooks.configuration
         self._accepted: HooksConfiguration | None = None
         self._poll_at = self._validate_at = 0.0
         self.error: str | None = None
         """Why the file's present content is not in effect."""
+        self.trials: HookTrials | None = None
+
+    @property
+    def configuration(self) -> HooksConfiguration:
+        """What applies to new messages."""
+        return self._hooks.configuration
+
+    def states(self) -> tuple[HookState, ...]:
+        """The hooks for the router's status."""
+        tally = FailureTally() if self.failures is None else self.failures.tally
+        return tally.states(self.configuration)
 
     def poll(self) -> bool:
         """Whether a valid edit waits. If so, stop the query before calling `for_plan`. Cheap enough for a loop."""
@@ -79,6 +96,8 @@ class HooksFile:
         starts = [generation.starts or {}, *generation.paused.values()]
         needed = tuple(one for one in hooks.replaced if any(map(one.applies_from, starts)))
         self._hooks = replace(hooks, replaced=needed)
+        if self.trials is not None:
+            self.trials.requests.prepare()
         if self.failures is None:
             return self._hooks
         return replace(self._hooks, reports_to=self.failures.reports.prepare())
@@ -93,10 +112,15 @@ class HooksFile:
         error = edit if isinstance(edit, str) else self._error_of(edit)
         if error is None and not isinstance(edit, str):
             _log.info("Reloaded %s", self._file)
+            self._warn_if_empty(edit)
             self._accepted = edit
         elif error != self.error:
             _log.error("The edited hooks are rejected, and the previous ones stay in effect: %s", error)
         self.error, self._validate_at = error, time.monotonic() + RETRY_SECONDS
+
+    def _warn_if_empty(self, configuration: HooksConfiguration) -> None:
+        if configuration.is_empty:
+            _log.warning("%s: %s", self._file, NO_HOOKS)
 
     def _still_loads(self, replaced: ReplacedHooks) -> bool:
         if error := self._error_of(replaced.configuration):

@@ -91,6 +91,8 @@ def observed(
         if supervisor.hooks and (failures := supervisor.hooks.failures):
             registry.register(failures.tally)
             stack.enter_context(failures.following(is_routing, drops.add))
+        if supervisor.hooks and (trials := supervisor.hooks.trials):
+            stack.enter_context(trials.serving(is_routing))
         if drop_log := supervisor.drop_log:
             stack.enter_context(
                 drop_log.following(lambda value: drops.add(drop_record.decode(value)), is_routing)

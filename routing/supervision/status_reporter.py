@@ -102,6 +102,7 @@ def describe(
             is_active=stats.is_active,
             takeovers=stats.takeovers,
             disk=disk(),
+            hooks=supervisor.hooks.states() if supervisor.hooks else None,
             dropped=dropped,
             dropped_per_s=drops.per_second(sum(dropped.values())),
         )

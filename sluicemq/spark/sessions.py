@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, nullcontext, suppress
+from pathlib import Path
 from typing import Any
 
+import pyspark
 from pyspark.sql import SparkSession
 
 from sluicemq.columns.sources import has_source
@@ -21,7 +25,8 @@ def session(name: str | None = None, config: Mapping[str, str] | None = None) ->
     """Get or create a session with Spark's Kafka connector, and where they work, `mqtt_messages` and `mqtt_routes`.
 
     It works in plain Python, in notebooks, under spark-submit and through Spark Connect. A missing connector is
-    downloaded once, except that a Connect server must be started with it.
+    downloaded once, except that a Connect server must be started with it. With a local master, a driver that it
+    starts listens on loopback only, unless `SPARK_LOCAL_IP` is set.
 
     Args:
         name: The application's name.
@@ -30,7 +35,8 @@ def session(name: str | None = None, config: Mapping[str, str] | None = None) ->
     if "PYSPARK_GATEWAY_PORT" not in os.environ:  # spark-submit has its own settings
         os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
     builder = SparkSession.builder.config(map=dict(config or {}))
-    spark = (builder.appName(name) if name else builder).getOrCreate()
+    with _on_loopback() if _master(config or {}).startswith("local") else nullcontext():
+        spark = (builder.appName(name) if name else builder).getOrCreate()
     if server.is_classic(spark):
         context = spark.sparkContext
         if str(context.master).startswith("local") and spark.conf.get(_SHUFFLE_PARTITIONS, None) is None:
@@ -55,6 +61,37 @@ def require_connector(spark: SparkSession) -> None:
         if not server.is_classic(spark):
             remedy = f"start the Connect server with {packages}"
         raise RuntimeError(f"This Spark session has no Kafka connector: {remedy}.")
+
+
+def _master(config: Mapping[str, str]) -> str:
+    """The master that Spark will choose, in its order of precedence. Its JVM would know, but is then already bound."""
+    if "spark.master" in config:
+        return config["spark.master"]
+    arguments = os.environ.get("PYSPARK_SUBMIT_ARGS", "")
+    if given := re.search(r"""(?:--master[\s=]+|spark\.master=)["']?(\S+)""", arguments):
+        return given[1]
+    if "--properties-file" in arguments:
+        return ""  # unknown, so it may be a cluster, whose executors must reach the driver
+    home = os.environ.get("SPARK_HOME") or Path(pyspark.__file__).parent
+    defaults = Path(os.environ.get("SPARK_CONF_DIR") or Path(home, "conf"), "spark-defaults.conf")
+    with suppress(OSError):
+        if given := re.search(
+            r"^\s*spark\.master[\s=:]+(\S+)", defaults.read_text(errors="replace"), re.MULTILINE
+        ):
+            return given[1]
+    return os.environ.get("MASTER", "local")
+
+
+@contextmanager
+def _on_loopback() -> Iterator[None]:
+    """The web UI follows only this variable, not `spark.driver.host`. The caller's later processes do not get it."""
+    is_set = "SPARK_LOCAL_IP" in os.environ
+    os.environ.setdefault("SPARK_LOCAL_IP", "127.0.0.1")
+    try:
+        yield
+    finally:
+        if not is_set:
+            del os.environ["SPARK_LOCAL_IP"]
 
 
 def _silence_metric_warnings(spark: SparkSession) -> None:

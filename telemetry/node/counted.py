@@ -163,6 +163,7 @@ COUNTED = (
         "Offsets that retention deleted before a coordinator read them.",
         "deleted_unread",
     ),
+    Counted("subscriptions_unauthorized", "Filters that a client may not use.", "unauthorized_subscriptions"),
     Counted("subscriptions_over_quota", "Filters rejected by a client's quotas.", "subscriptions_over_quota"),
     Counted(
         "intake_records",

@@ -42,7 +42,8 @@ def test_golden_bytes() -> None:
         b"sink/archive",
         b'{"name":"archive","at_ms":9,"interval_s":5.0,"started_at_ms":1,"state":"failed","version":"0.1",'
         b'"restarts":2,"failing":[{"name":"query","reason":"no pandas","since_ms":7}],"store_id":null,'
-        b'"dropped":{},"dropped_per_s":0.0,"last_failure":null,"failures_in_a_row":0,"most_dropped":[],"record_format":1}',
+        b'"dropped":{},"dropped_per_s":0.0,"last_failure":null,"failures_in_a_row":0,"most_dropped":[],"record_format":1,'
+        b'"queue_limit":null}',
     )
     key, value = state_record.encode(GATEWAY)
     assert key == b"gateway/gw1"
@@ -66,7 +67,7 @@ def test_golden_bytes() -> None:
         b'"generation_started_at_ms":1695000000000,"rollovers":2,"postponed_rollovers":1,"last_rollover_ms":1200,'
         b'"restarts":0,"last_failure":null,"quarantine":["tbmq.x"],"missing":["tbmq.x"],"shapes":4,"routed":[10,11],'
         b'"failing":[],"router_id":"","has_stable_id":false,"is_active":true,"takeovers":0,"paused_downlinks":null,'
-        b'"dropped":{},"dropped_per_s":0.0,"failures_in_a_row":0,"record_format":1,"disk":null}'
+        b'"dropped":{},"dropped_per_s":0.0,"failures_in_a_row":0,"record_format":1,"disk":null,"hooks":null}'
     )
 
 

@@ -56,6 +56,8 @@ def test_a_wildcard_takes_the_name_of_a_column(spark):
         ("$share/g/a", None, "remove its prefix"),
         ([], None, "no filter"),
         ("#", "struct<>", "has no fields"),
+        ("#", ' {"type": "object", "properties": {}}', "JSON Schema"),
+        ("#", {"type": "object"}, "JSON Schema"),
         ("#", "celsius doubel", "is invalid"),
         ("#", "map<int,double>", "keys are strings"),
     ],

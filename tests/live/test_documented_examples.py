@@ -70,10 +70,13 @@ async def test_the_troubleshooting_commands_run(stack, administration):
     script = script.replace("$PWD/data", str(stack.data))
     assert administration.database in script
     # Other tests can leave a warning on the shared stack, for which these exit with 1.
-    script = re.sub(r"(?m)^sluicemq (status --once|topics check)", r"\g<0> 2>&1 || test $? = 1", script)
+    script = re.sub(
+        r"(?m)^sluicemq (status --once|topics check|explain .*)", r"\g<0> 2>&1 || test $? = 1", script
+    )
     async with running("bash", "-ec", script) as shell:
         output = (await shell.stdout.read()).decode()
         assert await shell.wait() == 0, output
+    assert "No: no client has a session with the id 'valve-7'" in output
     assert "gw2" in output
     assert "The cluster meets SluiceMQ's requirements." in output
     assert "Traceback" not in output

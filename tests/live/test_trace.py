@@ -15,9 +15,11 @@ import pytest
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
+from admin.traced_messages import describe_step
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from tests.live.conftest import Connecting
 from tests.live.peers import within
+from tests.live.raw import raw_connection
 
 pytestmark = [
     pytest.mark.integration,
@@ -99,3 +101,51 @@ async def test_a_trace_follows_a_message_across_gateways(
     wrote_to = "tbmq.msg.persisted" if is_persistent else f"tbmq.msg.downlink.basic.{gw2.node}"
     assert whole["routed"]["kafka"]["topic"] == wrote_to
     assert "not to be seen" not in str(ways)
+
+
+@pytest.mark.parametrize("side", [0, 1])
+async def test_a_trace_shows_a_clients_life_and_explain_names_its_mistake(
+    stack, connect, gateway_pair, side, client_id, topic
+):
+    node = gateway_pair[side]
+    async with tracing(stack, "--client", client_id) as step:
+        coming = asyncio.ensure_future(step())
+        while not coming.done():  # until the trace has reached the node
+            async with raw_connection(node, 4, client_id):
+                await asyncio.wait([coming], timeout=0.5)
+        device = await connect(node, client_id=client_id, user_name="ann", password=b"secret", keep_alive=77)
+        await device.subscribe(topic.upper(), qos=1)
+        explaining = await asyncio.create_subprocess_exec(
+            sys.executable,
+            "-m",
+            "admin",
+            "explain",
+            client_id,
+            topic,
+            "--kafka",
+            stack.kafka,
+            stdout=asyncio.subprocess.PIPE,
+        )
+        said, _ = await within(explaining.communicate())
+        assert (
+            said.decode()
+            == f"No: the client's filter {topic.upper()!r} differs from the topic in upper and lower case.\n"
+        )
+        await device.publish("$SYS/mine", "secret")
+        await device.unsubscribe("other")
+        await device.client.disconnect()
+        while (first := await step()).get("keep_alive") != 77:
+            pass
+        steps = [first]
+        while steps[-1].get("detail") != "the client sent DISCONNECT":
+            steps.append(await step())
+    assert "secret" not in json.dumps(steps)
+    life = [describe_step(found).removeprefix(f"{node.node}: ").replace(client_id, "D") for found in steps]
+    assert life[0] == "CONNECT of D from 127.0.0.1: MQTT 5.0, user ann, clean start, keep alive 77 s"
+    assert life[-5:] == [
+        "D accepted, with a new session",
+        f"SUBSCRIBE of D to {topic.upper()}: granted QoS 1",
+        "PUBLISH from D rejected: not_authorized",
+        "UNSUBSCRIBE of D from other: it had no such subscription",
+        "the connection of D ended: the client sent DISCONNECT",
+    ]

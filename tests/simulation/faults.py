@@ -8,12 +8,22 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
+from types import SimpleNamespace
 
+from admin.clients.errors import ClusterTimeoutError, NotReadyError
+from admin.clients.writing import Writer
+from admin.cluster.questions import Questions
+from admin.cluster.states import ALIVE
 from bench.chaos.context import until
 from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
+from contracts.record_format import NEWEST_FORMAT
+from contracts.state_record import GatewayState
+from contracts.trace_record import TraceSwitch, encode_switch
+from contracts.wall_clock import epoch_ms
 from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
+from kafkaio import KafkaException
 from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation import retention, store
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
@@ -426,3 +436,29 @@ async def presence_watchers(stage, random):
         await asyncio.gather(*(watch(f"watcher-{node.port}", node) for node in nodes))
         # Presence waits for as long as new subscribers outrun the router (docs/presence.md), so let it load these.
         await asyncio.sleep(10.0)
+
+
+@background
+async def inquiries(stage, random):
+    """An operator traces clients, and asks any node about them, whatever state they are in."""
+    context, topics = stage.context, stage.cluster.topics
+    reports = [
+        GatewayState(name, 0, 5.0, "", 0, record_format=NEWEST_FORMAT) for name in context.history.nodes
+    ]
+    running = SimpleNamespace(
+        gateways=lambda: [(state, SimpleNamespace(liveness=ALIVE)) for state in reports]
+    )
+    questions, writer = Questions(KAFKA_ADDRESS, topics, running), Writer(KAFKA_ADDRESS)
+
+    def inquire(node, client_id):
+        switch = TraceSwitch("inquiry", client_id, None, epoch_ms() + 10_000)
+        writer.write(topics.traces, *encode_switch(switch))
+        return questions.activity(node, client_id, "sim/any").traffic
+
+    while not context.draining.is_set():
+        await asyncio.sleep(random.uniform(1.0, 6.0))
+        client_id = random.choice([session.client for session in context.history.sessions] or ["nobody"])
+        with suppress(ClusterTimeoutError, NotReadyError, KafkaException):
+            if traffic := await asyncio.to_thread(inquire, random.choice(reports).node, client_id):
+                assert (traffic.oldest is not None) == (traffic.in_flight > 0), traffic
+                assert traffic.bytes_in > traffic.messages_in, traffic

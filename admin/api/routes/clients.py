@@ -8,11 +8,13 @@ from typing import Annotated, Literal
 from fastapi import APIRouter, Query
 
 from admin.api.caller import Clients, Operator, Viewer
-from admin.api.clients_models import ClientDetailsModel, ClientModel
+from admin.api.clients_models import ActivityModel, ClientDetailsModel, ClientModel
+from admin.api.dependencies import NeedsCluster
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern
 from admin.clients.errors import NotFoundError
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.sessions import ClientQuery
+from admin.diagnosis.inquiry import queue_drops
 from contracts.session_event import APPLICATION
 
 router = APIRouter(tags=["clients"])
@@ -65,6 +67,17 @@ def show_client(_: Viewer, clients: Clients, client_id: ClientId) -> ClientDetai
         else:
             messages = clients.waiting.of_device(client_id)
     return ClientDetailsModel.whole(client_id, session, subscriptions, messages, will)
+
+
+@router.get("/client/activity")
+def show_activity(_: Viewer, clients: Clients, cluster: NeedsCluster, client_id: ClientId) -> ActivityModel:
+    """Ask a client's node for its traffic, its drops, and its last refused filters and publishes."""
+    with clients.view.reading() as view:
+        session = view.sessions.get(client_id)
+    if session is None:
+        raise NotFoundError(f"client {client_id!r} has no session")
+    from_queue = queue_drops(client_id, cluster.states.view)
+    return ActivityModel.of(cluster.questions.activity(session.node, client_id), from_queue)
 
 
 @router.post("/client/disconnect", status_code=HTTPStatus.NO_CONTENT)

@@ -31,22 +31,19 @@ def list_retained(
     offset: Offset = 0,
     limit: Limit = 100,
     system: Annotated[bool, Query(description="Whether to include `$SYS` topics.")] = True,
+    preview: Annotated[bool, Query(description="Whether to include the beginning of each payload.")] = False,
 ) -> Page[RetainedModel]:
     """List retained messages."""
     if filter is not None:
-        try:
-            validate_filter(filter)
-            if parse_share(filter) is not None:
-                raise RejectedError(
-                    "shared subscriptions receive no retained messages: remove the share prefix"
-                )
-        except TopicError as error:
-            raise RejectedError(str(error)) from None
+        check_plain_filter(filter)
     with clients.view.reading() as view:
         total, found = view.retained.find(
             RetainedQuery(search, filter, sort, descending, system), offset, limit
         )
-    return Page(total=total, items=[RetainedModel.of(one) for one in found])
+    previews = clients.payloads.previews([message.place for message in found]) if preview else {}
+    return Page(
+        total=total, items=[RetainedModel.of(message, previews.get(message.place)) for message in found]
+    )
 
 
 @router.get("/message")
@@ -63,3 +60,13 @@ def show_retained(_: Viewer, clients: Clients, topic: Topic) -> RetainedDetailsM
 def delete_retained(_: Operator, clients: Clients, topic: Topic) -> None:
     """Delete a topic's retained message by publishing an empty one."""
     clients.delete_retained(topic)
+
+
+def check_plain_filter(filter: str) -> None:
+    """Raise `RejectedError` unless it is a valid filter without a share prefix."""
+    try:
+        validate_filter(filter)
+        if parse_share(filter) is not None:
+            raise RejectedError("shared subscriptions receive no retained messages: remove the share prefix")
+    except TopicError as error:
+        raise RejectedError(str(error)) from None

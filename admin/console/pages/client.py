@@ -10,11 +10,12 @@ from nicegui import ui
 from admin.console.listing import Cell
 from admin.console.pages.blocked import block_dialog
 from admin.console.pages.client_actions import clear_session, disconnect
+from admin.console.pages.client_activity import show_activity
 from admin.console.pages.client_subscriptions import ClientSubscriptions
 from admin.console.pages.clients import STATES
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import facts, heading, page_head
+from admin.console.widgets import facts, heading, link, page_head
 from admin.formatting import counted, duration, timestamp
 
 REFRESH_SECONDS = 5.0
@@ -28,6 +29,7 @@ async def client(view: View) -> None:
     client_id = view.query.get("id", "")
     buttons = page_head(client_id)
     content = ui.element("div").style("display: grid; gap: 14px")
+    activity = ui.element("div").classes("grid")
     offered: list[bool] = []
 
     async def refresh() -> None:
@@ -35,7 +37,7 @@ async def client(view: View) -> None:
             found = await view.calls.get("/client", client_id=client_id)
             content.clear()
             with content:
-                _show(found)
+                _show(view, found)
             if view.may_change and offered != [found["is_connected"]]:
                 offered[:] = [found["is_connected"]]
                 buttons.clear()
@@ -46,6 +48,7 @@ async def client(view: View) -> None:
     subscriptions = ClientSubscriptions(view, client_id)
     await subscriptions.refresh()
     ui.timer(REFRESH_SECONDS, refresh, immediate=False)
+    ui.timer(REFRESH_SECONDS, lambda: show_activity(view, client_id, activity))
 
 
 def _show_actions(view: View, found: dict[str, Any], refresh: Any) -> None:
@@ -65,12 +68,17 @@ def _show_actions(view: View, found: dict[str, Any], refresh: Any) -> None:
     ui.button("Clear session", on_click=lambda: clear_session(view, client_id, gone)).props("outline no-caps")
 
 
-def _show(found: dict[str, Any]) -> None:
+def _show(view: View, found: dict[str, Any]) -> None:
     with ui.element("section").classes("card"):
         state, tone = STATES[found["state"]]
         with ui.element("div"):
             ui.label(state).classes(f"chip chip-{tone}")
         ui.label(found["explanation"]).classes("saying")
+        with ui.element("div").classes("buttons").style("gap: 18px"):
+            name = quote(found["client_id"], safe="")
+            link("Why does it get nothing?", f"/route-test?client={name}")
+            if view.may_change:
+                link("Trace this client", f"/trace?client={name}")
     with ui.element("div").classes("grid"):
         with ui.element("section").classes("card"):
             heading(2, "Connection")

@@ -86,10 +86,10 @@ async def overview(view: View) -> None:
     )
     notices = ui.element("div").classes("notices")
     disk = ui.label().classes("soft")
-    drops = ui.element("section").classes("card")
-    drops.set_visibility(False)
     with ui.element("div").classes("grid"):
         charts = {name: _chart(title) for name, title in _CHARTS.items()}
+    drops = ui.element("section").classes("card")  # below the charts, which the first drop must not move
+    drops.set_visibility(False)
 
     async def refresh() -> None:
         try:

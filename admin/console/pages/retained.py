@@ -51,9 +51,10 @@ async def retained(view: View) -> None:
     listing = Listing(
         view,
         "retained messages",
-        paged(view, "/retained", filter=lambda: matching.value or None, system=wants_system),
+        paged(view, "/retained", filter=lambda: matching.value or None, system=wants_system, preview=True),
         (
             Column("Topic", lambda row: Cell(row["topic"], mono=True), sort="topic"),
+            Column("Payload", lambda row: Cell(row["preview"] or "", mono=True)),
             Column("Size", lambda row: size(row["size"]), number=True, sort="size"),
             Column("QoS", lambda row: str(row["qos"])),
             Column("Published", _published, sort="published_at_ms"),

@@ -19,6 +19,7 @@ _TARGETS = {
     "node": "direct", "persisted": "device queue", "application": "application topic",
     "shared": "share group", "application_share": "application share group",
 }  # fmt: skip
+_TONES = {"yes": "good", "later": "warn", "maybe": "warn", "no": "bad"}
 _WHY = {
     "no_local": "it is the publisher and set No Local",
     "offline": "it is offline and the message would not be queued",
@@ -31,13 +32,19 @@ async def route_test(view: View) -> None:
     """Show which subscribers would receive a message."""
     page_head(
         "Route test",
-        "Find the subscribers that would receive a message on a topic. Nothing is published.",
+        "Find who would receive a message on a topic, or why one client would not. Nothing is published.",
     )
     with ui.element("form").props("novalidate").classes("card").style("max-width: 720px; gap: 14px") as form:
         topic = text_field("Topic", view.query.get("topic", ""), required=True, mono=True)
+        receiver = text_field(
+            "Subscriber's client ID", view.query.get("client", ""), hint="Optional: would this client get it?"
+        )
         with ui.element("div").classes("split"):
             qos = choice_field("QoS", QOS, "1")
             publisher = text_field("Publisher's client ID", hint="Optional")
+        payload = text_field(
+            "Payload", hint="Optional, for hooks. By default the topic's latest message.", mono=True
+        )
         with ui.element("div").classes("buttons"):
             ui.button("Test").props("unelevated no-caps text-color=on-accent type=submit")
     result = ui.element("div").props("aria-live=polite").style("display: grid; gap: 14px")
@@ -50,11 +57,29 @@ async def route_test(view: View) -> None:
                 "client_id": typed(publisher.value),
             }
             found = await view.calls.send("POST", "/route-test", asked)
+            explanation = None
+            if receiver.value:
+                question = {
+                    "client_id": receiver.value,
+                    "publisher": asked["client_id"],
+                    "payload": typed(payload.value),
+                }
+                explanation = await view.calls.send("POST", "/client/explain", asked | question)
             result.clear()
             with result:
+                if explanation is not None:
+                    _show_explanation(explanation)
                 await _show(view, found)
 
     form.on("submit.prevent", test)
+
+
+def _show_explanation(explanation: dict[str, Any]) -> None:
+    heading(2, f"Would {explanation['client_id']} get it?")
+    notice(explanation["sentence"], _TONES[explanation["outcome"]])
+    for note in explanation["notes"]:
+        ui.label(note).classes("soft")
+    heading(2, "All subscriptions that match")
 
 
 async def _show(view: View, found: dict[str, Any]) -> None:

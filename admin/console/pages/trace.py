@@ -15,14 +15,15 @@ from admin.formatting import counted, timestamp
 
 REFRESH_SECONDS = 1.0
 _DURATIONS = {"60": "1 minute", "300": "5 minutes", "3600": "1 hour"}
-_TONES = {"acknowledged": "good", "dropped": "bad", "refused": "bad", "queued": "warn"}
+_TONES = {"acknowledged": "good", "queued": "warn"}
 
 
 @console_page("/trace", "Trace")
 async def trace(view: View) -> None:
     """Start a trace, and show its steps as they arrive."""
     page_head(
-        "Trace", "Follow each step of new messages, from the PUBLISH to the subscribers' acknowledgements."
+        "Trace",
+        "Follow a client from CONNECT to its end, or each step of new messages up to their acknowledgements.",
     )
     if not view.may_change:
         notice("Starting a trace needs the operator role.")
@@ -41,7 +42,7 @@ async def trace(view: View) -> None:
     columns = (
         Column("Message", _message),
         Column("After", lambda row: f"{row['after_ms']:,.1f} ms", number=True),
-        Column("Step", lambda row: Cell(_step(row["step"]), tone=_TONES.get(row["step"], "quiet"))),
+        Column("Step", _step),
         Column("Details", lambda row: row["description"]),
     )
     listing = Listing(view, "trace steps", from_rows(rows), columns, empty="No steps yet.", search=None)
@@ -93,8 +94,10 @@ def _message(row: Row) -> Cell | str:
     return Cell(message["topic"], mono=True, note=f"{timestamp(message['at_ms'])}{more}")
 
 
-def _step(name: str) -> str:
-    return "Rejected" if name == "refused" else name.capitalize()
+def _step(row: Row) -> Cell:
+    name = row["step"]
+    tone = "bad" if row["is_failure"] else _TONES.get(name, "quiet")
+    return Cell("Rejected" if name == "refused" else name.capitalize(), tone=tone)
 
 
 def _status(report: dict[str, Any]) -> str:

@@ -19,7 +19,8 @@ export default {
         <tr v-for="row in rows" :key="row.key">
           <td v-for="(cell, index) in row.cells" :key="index" :data-label="columns[index].label"
               :class="{ number: columns[index].number, mono: cell.mono, first: index === 0, none: !cell.text }">
-            <span class="cell" :class="{ brief: cell.hint, multiline: cell.multiline }" :title="cell.hint">
+            <span class="cell" :class="{ brief: cell.hint, multiline: cell.multiline }" :title="cell.hint"
+                  :style="cell.indent ? { display: 'block', paddingLeft: Math.min(cell.indent, 12) * 18 + 'px' } : null">
               <a v-if="cell.href" :href="cell.href">{{ cell.text }}</a>
               <span v-else-if="cell.tone" class="chip" :class="'chip-' + cell.tone">{{ cell.text }}</span>
               <span v-else>{{ cell.text || "–" }}</span>

@@ -57,7 +57,10 @@ export default {
       </div>
       <section class="card messages">
         <div class="card-head"><h2>Messages</h2>
-          <button v-if="messages.length" type="button" class="act" @click="messages = []">Clear</button></div>
+          <div class="buttons">
+            <span v-if="isPaused" class="soft" role="status">Paused, {{ unseen }} new</span>
+            <button type="button" class="act" @click="togglePause">{{ isPaused ? "Resume" : "Pause" }}</button>
+            <button v-if="messages.length" type="button" class="act" @click="messages = []">Clear</button></div></div>
         <ol aria-live="polite">
           <li v-for="one in messages" :key="one.number" :class="one.way">
             <div><span class="way">{{ one.way === "in" ? "Received" : "Sent" }}</span> <code>{{ one.topic }}</code>
@@ -77,7 +80,7 @@ export default {
       versions: [{ label: "MQTT 5.0", value: 5 }, { label: "MQTT 3.1.1", value: 4 }],
       filter: "#", filterQos: 1, topic: "", qos: 1, payload: "", retain: false,
       state: "Not connected", tone: "", isOpen: false, isConnected: false, problem: "",
-      subscriptions: [], messages: [], count: 0,
+      subscriptions: [], messages: [], count: 0, isPaused: false, unseen: 0,
     };
   },
   methods: {
@@ -139,8 +142,16 @@ export default {
       } catch (error) { this.problem = `Publish failed: ${this.errorText(error)}`; }
     },
     note(way, topic, payload, qos, retain) {
-      this.messages.unshift({ number: ++this.count, way, topic, payload, qos, retain, time: new Date().toLocaleTimeString() });
-      if (this.messages.length > MAX_MESSAGES) this.messages.pop();
+      const list = this.isPaused ? this.heldBack : this.messages;
+      list.unshift({ number: ++this.count, way, topic, payload, qos, retain, time: new Date().toLocaleTimeString() });
+      if (list.length > MAX_MESSAGES) list.pop();
+      if (this.isPaused) this.unseen++;
+    },
+    togglePause() {
+      this.isPaused = !this.isPaused;
+      this.messages = [...this.heldBack, ...this.messages].slice(0, MAX_MESSAGES);
+      this.heldBack = [];
+      this.unseen = 0;
     },
     show(state, tone) {
       this.state = state;
@@ -152,6 +163,7 @@ export default {
   },
   created() {
     this.client = null; // not reactive: MQTT.js does not work behind a proxy
+    this.heldBack = []; // the messages that have arrived during a pause
   },
   unmounted() {
     this.client?.end(true);

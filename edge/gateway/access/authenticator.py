@@ -236,6 +236,7 @@ class Authenticator:
         self._entry.counters.unauthorized += 1
         if self._entry.rejected is not None:
             self._entry.rejected.note(attempt.client_id, attempt.address or "", attempt.username, why)
+        connection.core.end_detail = why  # not for the client, which must not learn which part was wrong
         connection.reject(reason)
 
 

@@ -87,6 +87,8 @@ class Connection(ClientState, asyncio.Protocol):
         "_transport",
         "_undecoded_bytes",
         "_unsent",
+        "bytes_in",
+        "bytes_out",
         "core",
         "drains",
         "full_window",
@@ -114,6 +116,7 @@ class Connection(ClientState, asyncio.Protocol):
         super().__init__()
         self._loop = asyncio.get_running_loop()
         self.core = OrderedServerConnection(limits, self._loop.time())
+        self.bytes_in = self.bytes_out = 0
         self.is_paused = False
         """Whether reading is paused."""
         self.is_backlog_full = False
@@ -173,7 +176,9 @@ class Connection(ClientState, asyncio.Protocol):
         if self._lingers:
             return
         self._handler.about_to_read()
-        self._outbox.counters.bytes_received += len(data)
+        size = len(data)
+        self.bytes_in += size
+        self._outbox.counters.bytes_received += size
         self.core.receive_data(data, self._loop.time())
         self._advance()
         if self.is_congested:  # count the answers before the next read
@@ -476,7 +481,9 @@ class Connection(ClientState, asyncio.Protocol):
             self._limit_unsent()
 
     def _write(self, transport: asyncio.Transport, data: bytes | memoryview) -> None:
-        self._outbox.counters.bytes_sent += len(data)
+        size = len(data)
+        self.bytes_out += size
+        self._outbox.counters.bytes_sent += size
         transport.write(data)
 
     def _limit_closing(self, transport: asyncio.Transport) -> None:

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from contracts import json_text
-from edge.mqtt.reason_codes import ReasonCode
+from edge.mqtt.reason_codes import ReasonCode, code_name
 from sluicemq.formats.system_topics import BROKERS
 
 _ENCODED = str.maketrans({"%": "%25", "/": "%2F", "+": "%2B", "#": "%23"})
-_REASONS = {
+_REASONS: dict[int, str] = {
     ReasonCode.NORMAL_DISCONNECTION: "normal",
     ReasonCode.SESSION_TAKEN_OVER: "takenover",
     ReasonCode.ADMINISTRATIVE_ACTION: "kicked",
@@ -74,8 +74,4 @@ def reason_name(reason: int | None) -> str:
     """The `reason` of a disconnect."""
     if reason is None:
         return "tcp_closed"
-    try:
-        known = ReasonCode(reason)
-    except ValueError:
-        return f"0x{reason:02x}"
-    return _REASONS.get(known, known.name.lower())
+    return _REASONS.get(reason) or code_name(reason)

@@ -86,6 +86,7 @@ class Admission:
             self._ingress.reject(connection, packet, reason)
         else:
             # MQTT 3 has no negative acknowledgement [MQTT-3.3.5-2].
+            self._ingress.note_refusal(connection, packet, reason)
             connection.disconnect(reason)
             if connection.permissions is not None:
                 connection.permissions.published.clear()  # or pipelined publishes would skip the check

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
+from contracts.client_activity import PUBLISH
 from contracts.link.port import FENCED, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
@@ -17,7 +18,7 @@ from edge.gateway.tracing.tracing import Tracing
 from edge.mqtt.packets import Publish
 from edge.mqtt.payload_format import is_as_indicated
 from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.reason_codes import ReasonCode
+from edge.mqtt.reason_codes import ReasonCode, code_name
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
 from sluicemq.kafka.timeouts import round_trip
@@ -82,8 +83,7 @@ class Ingress:
 
     def reject(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
         """Discard a publish, and acknowledge it in its turn."""
-        if (tracer := self._tracing.active) is not None:
-            tracer.rejected(connection, packet, reason.name.lower())
+        self.note_refusal(connection, packet, reason)
         if packet.packet_id:
             # Without its content, which no budget covers while it waits behind earlier publishes.
             message = PendingPublish(
@@ -92,6 +92,12 @@ class Ingress:
             message.reason = _expressible(connection, reason)
             connection.unconfirmed.append(message)
             _acknowledge(connection)
+
+    def note_refusal(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
+        """Show a discarded publish in traces and on the client's page."""
+        self._counters.refusals.add(connection.client_id, PUBLISH, packet.topic, code_name(reason))
+        if (tracer := self._tracing.active) is not None:
+            tracer.rejected(connection, packet, code_name(reason))
 
     def postpone(self, message: PendingPublish) -> bool:
         """Whether there is room for a publish to wait for the router."""
@@ -137,6 +143,7 @@ class Ingress:
             )
             self._counters.drop("refused_publishes", message.client_id)
         message.reason = ReasonCode.QUOTA_EXCEEDED  # disconnects an MQTT 3 client
+        self._counters.refusals.add(message.client_id, PUBLISH, message.topic, code_name(message.reason))
 
     def _is_oversize(self, message: PendingPublish) -> bool:
         """User properties are larger as headers than in the packet."""

@@ -1,4 +1,4 @@
-"""Reads the session owners' answers and disconnect requests for this node."""
+"""Reads the session owners' answers, and the requests of owners and administrators to this node."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ import asyncio
 import logging
 from collections import deque
 
-from contracts import drain_record, session_event
+from contracts import client_activity, drain_record, session_event
 from contracts.session_event import Granted, Rejected
+from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.context import EdgeContext
+from edge.gateway.monitoring.activity import report_activity
 from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.drain import Drain
@@ -25,11 +27,16 @@ class Answers:
     """Follows the node's response and disconnect topics."""
 
     def __init__(
-        self, context: EdgeContext, clients: Clients | SpoolingClients, drain: Drain, changes: Changes
+        self,
+        context: EdgeContext,
+        clients: Clients | SpoolingClients,
+        drain: Drain,
+        changes: Changes,
+        registry: ConnectionRegistry,
     ) -> None:
         topics, node = context.config.topics, context.config.node
         self._clients, self._changes, self._counters = clients, changes, context.counters
-        self._context, self._drain = context, drain
+        self._context, self._drain, self._registry = context, drain, registry
         self._disconnects = topics.disconnects(node)
         self._unread: deque[Message] = deque()
         self._is_stopped = False
@@ -67,6 +74,8 @@ class Answers:
         if message.key() == drain_record.KEY:
             if (wanted := drain_record.decode(message.value())).boot == self._context.incarnation:
                 self._drain.change(wanted.rate)
+        elif message.key() == client_activity.KEY:
+            report_activity(self._context, self._registry, client_activity.decode_request(message.value()))
         elif message.topic() == self._disconnects:
             self._clients.disconnect_wanted(session_event.decode_disconnect(message.value()))
         elif isinstance(answer := session_event.decode_answer(message.value()), Granted):

@@ -38,7 +38,7 @@ class Sessions:
         self._events = events
         self.drain = Drain(registry, self.clients.send_away)
         self._answers = Answers(
-            context, self.clients, self.drain, Changes(context.link, registry, subscribing)
+            context, self.clients, self.drain, Changes(context.link, registry, subscribing), registry
         )
         watchdog.on_frozen(self.clients.fence_all)
 

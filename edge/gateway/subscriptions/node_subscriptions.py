@@ -68,7 +68,14 @@ class NodeSubscriptions:
         self._floors = SubscriptionFloors(link, offsets)
         self._transitions = Transitions(registry, writer, self._floors)
         self._packets = PacketHandler(
-            self._queues, registry, writer, self._exclusive, denied, self._floors, self._transitions
+            self._queues,
+            registry,
+            writer,
+            self._exclusive,
+            denied,
+            self._floors,
+            self._transitions,
+            context.counters,
         )
         self._checker = SubscriptionChecker(
             link, connections, local, self._renew, can_compare=context.compares_subscriptions

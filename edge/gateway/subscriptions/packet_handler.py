@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from contracts import session_event
+from contracts.client_activity import SUBSCRIBE
 from contracts.link.port import Result
 from contracts.session_subscriptions import ended_together
 from contracts.shared_record import is_group
@@ -32,9 +33,11 @@ from edge.gateway.subscriptions.transitions import Transitions
 from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
-from edge.mqtt.reason_codes import FAILURE, ReasonCode
+from edge.mqtt.reason_codes import FAILURE, ReasonCode, code_name
 from edge.mqtt.states import State
 from sluicemq.formats.topics import is_exclusive, parse_exclusive
+from telemetry.counters import Counters
+from telemetry.refusals import PER_CLIENT
 
 Answer = Callable[[list[int]], None]
 """Receives a packet's reason codes."""
@@ -86,7 +89,9 @@ class PacketHandler:
         denied: DeniedFilters,
         floors: SubscriptionFloors,
         transitions: Transitions,
+        counters: Counters,
     ) -> None:
+        self._counters = counters
         self._queues = queues
         self._registry = registry
         self._retained = registry.retained
@@ -138,7 +143,9 @@ class PacketHandler:
         for part in parts:
             if not part.request.by_administrator:
                 asked = part.request.filters[part.span]
-                part.reject({**self._denied.among(asked), **unauthorized(connection, asked)})
+                denied = {**self._denied.among(asked), **unauthorized(connection, asked)}
+                self._counters.unauthorized_subscriptions += len(denied)
+                part.reject(denied)
         if all(self._only_repeats(connection, part) for part in parts):
             self._repeat_all(connection, parts, done)
             return None
@@ -297,6 +304,7 @@ class PacketHandler:
 
         def acknowledge(part: _Part) -> None:
             if part.span.stop == len(part.request.filters):
+                self._report(connection, part.request)
                 part.request.answer(part.request.reasons)
             if part is parts[-1]:
                 done()
@@ -306,6 +314,17 @@ class PacketHandler:
                 self._retained.durable(pending, part.request.reasons, partial(acknowledge, part))
 
         return begun, written
+
+    def _report(self, connection: Connection, request: _Request) -> None:
+        """Show a packet's outcome in traces, and its refused filters on the client's page."""
+        if (tracer := connection.tracer) is not None:
+            step = "subscribe" if request.subscriptions else "unsubscribe"
+            tracer.answered(connection, step, request.filters, request.reasons)
+        if request.subscriptions and not request.by_administrator:
+            refused = [position for position, reason in enumerate(request.reasons) if reason >= FAILURE]
+            for position in refused[-PER_CLIENT:]:
+                filter, reason = request.filters[position], code_name(request.reasons[position])
+                self._counters.refusals.add(connection.client_id, SUBSCRIBE, filter, reason)
 
     @contextmanager
     def _changing(

@@ -1,4 +1,7 @@
-"""Turns what happens to traced messages into steps. A step is written once for all traces, and never has a payload."""
+"""Turns what happens to traced messages and clients into steps.
+
+A step is written once for all traces, and never has a payload or a password.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +18,11 @@ from contracts.persisted_record import Message
 from contracts.routed_record import decode_route
 from contracts.trace_record import TraceSwitch
 from contracts.wall_clock import correction_ms
-from edge.mqtt.events import DeliveryCompleted, DeliveryOutcome
+from edge.mqtt.events import ConnectionEnded, DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
-from edge.mqtt.packets import Publish
+from edge.mqtt.packets import Connect, Publish
+from edge.mqtt.reason_codes import FAILURE, code_name
+from edge.mqtt.server import ServerConnection
 from kafkaio import Message as KafkaMessage
 from kafkaio.records import position_of, record_headers
 from sluicemq.formats import headers as h
@@ -97,6 +102,46 @@ class Tracer:
             self._unsettled.clear()
             self._unacknowledged.clear()
             self._current = self._unreported = None
+
+    # A client's life
+
+    def connect(self, packet: Connect, address: str) -> None:
+        """A CONNECT has arrived."""
+        if about := self._about_client(packet.client_id):
+            self._step(
+                "connect",
+                about,
+                address=address,
+                protocol=int(packet.version),
+                user_name=packet.user_name,
+                clean_start=packet.clean_start,
+                keep_alive=packet.keep_alive,
+                will_topic=packet.will and packet.will.topic,
+            )
+
+    def accepted(self, client: Client, *, session_present: bool) -> None:
+        """It was accepted."""
+        if about := self._about_client(client.client_id):
+            self._step("connack", about, code=0, session_present=session_present)
+
+    def answered(self, client: Client, step: str, filters: Sequence[str], codes: Sequence[int]) -> None:
+        """A SUBSCRIBE or UNSUBSCRIBE has its reason codes; each filter is a step."""
+        if about := self._about_client(client.client_id):
+            for filter, code in zip(filters, codes, strict=True):
+                reason = code_name(code) if code >= FAILURE else None
+                self._step(step, about, filter=filter, code=int(code), reason=reason)
+
+    def ended(self, client: Client, core: ServerConnection, event: ConnectionEnded) -> None:
+        """A CONNECT was rejected, or a connection has ended."""
+        if about := self._about_client(client.client_id or core.requested_id):
+            code = event.reason_code
+            self._step(
+                "connack" if core.is_rejected else "ended",
+                about,
+                code=code and int(code),
+                reason=code_name(code) if code else None,
+                detail=core.end_detail or None,
+            )
 
     # Publishes
 
@@ -179,7 +224,11 @@ class Tracer:
             reason = f"0x{event.reason_code:02x}" if event.reason_code >= 0x80 else None
             self._step("acknowledged", found[1], packet_id=event.packet_id, reason=reason)
 
-    # A message's common fields; None if no trace selects it
+    # The fields that steps have in common; None if no trace selects their subject
+
+    def _about_client(self, client_id: str) -> Fields | None:
+        traces = [switch.trace for switch in self.switches if switch.client_id == client_id]
+        return {"traces": traces, "client": client_id} if traces else None
 
     def _about_publish(self, publisher: str, topic: str, qos: int) -> Fields | None:
         traces = [switch.trace for switch in self.switches if switch.wants(publisher, topic)]

@@ -114,8 +114,12 @@ def _add_fields(rows: DataFrame, fields: str) -> DataFrame:
 
 def _parse_schema(rows: DataFrame, schema: str | T.DataType) -> T.DataType:
     """Parse a type, such as `array<double>`, or a list of fields."""
-    if not isinstance(schema, str):
+    if isinstance(schema, T.DataType):
         return schema
+    if str(schema).lstrip().startswith("{"):  # as text, or as a dict
+        raise ValueError(
+            "the schema looks like a JSON Schema: write Spark's DDL instead, like 'power double, unit string'"
+        )
     ddl = schema if re.match(r"\s*\w+\s*($|[<(])", schema) else f"struct<{schema}\n>"
     try:
         typed = F.expr(null(ddl)) if "${" in ddl else F.lit(None).cast(ddl)

@@ -6,13 +6,16 @@ import itertools
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 
 from admin.clients.administered import AdministeredClients
 from admin.clients.errors import ClusterTimeoutError
 from admin.clients.follower import UP, ViewStatus
+from admin.clients.previews import preview
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.retained import Place
 from admin.clients.sessions import ApplicationProgress
+from admin.clients.topic_watch import TopicWatch
 from admin.clients.view import ClusterView
 from contracts import (
     command_answer,
@@ -38,6 +41,7 @@ from contracts.session_subscriptions import record_of
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND
 from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
 from coordinator.sessions.ownership import Ownership
+from kafkaio import Message
 
 BOOT = "b"
 
@@ -79,11 +83,24 @@ class FakeCluster:
     def __post_init__(self) -> None:
         self.follower = Always(self.view)
         self.view.follower = self.follower
+        self.readers = []
+        self.topics = TopicWatch(self.view, self._read_publishes)
+
+    def _read_publishes(self, take):
+        self.readers.append(take)
+        return lambda: self.readers.remove(take)
+
+    def carry(self, *messages):
+        """Messages of (topic, payload) pass through the cluster."""
+        at = (1, time.time_ns() // 1_000_000)
+        records = [Message(key=topic.encode(), value=payload, timestamp=at) for topic, payload in messages]
+        for take in self.readers:
+            take(SimpleNamespace(records=records))
 
     @property
     def services(self) -> AdministeredClients:
         """The client administration for the API."""
-        return AdministeredClients(self.view, self, self, self, self)
+        return AdministeredClients(self.view, self, self, self, self, topics=self.topics)
 
     # clients
 
@@ -161,13 +178,16 @@ class FakeCluster:
             if not self.is_silent:
                 self.view.delayed.take(partition, key, None, [delayed_record.CANCELLED])
 
-    # admin.clients.administered.PayloadReader
+    # admin.clients.payloads.PayloadReader
 
     def read(self, topic: str, place: Place) -> PublishRecord:
         record = self._payloads[place.offset]
         assert record.topic == topic
         headers = publish_record.encode_headers(record)
         return publish_record.decode(topic.encode(), record.payload, headers)
+
+    def previews(self, places):
+        return {place: preview(self._payloads[place.offset].payload, place.size) for place in places}
 
     # admin.clients.queued.QueueCounter
 

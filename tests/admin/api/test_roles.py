@@ -18,7 +18,7 @@ OPEN = {("POST", "/session"), ("GET", "/session/first-run")}
 """Routes that need no login."""
 EVERYBODYS = {
     ("DELETE", "/session"), ("PUT", "/password"), ("POST", "/tokens"), ("DELETE", "/tokens/{user}/{name}"),
-    ("POST", "/authorization-test"), ("POST", "/route-test"),
+    ("POST", "/authorization-test"), ("POST", "/route-test"), ("POST", "/client/explain"),
 }  # fmt: skip
 """Routes other than GET that a viewer may call."""
 ADMINISTRATORS = {

@@ -20,11 +20,13 @@ from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.console.mount import mount_console
 from contracts import drain_record
+from contracts.client_activity import ClientActivity, Refusal, Traffic, Unacknowledged
 from contracts.client_drops import ClientDrops
 from contracts.historical_record import HistoricalRecord
+from contracts.hook_trial import HookCounts, TrialResult
 from contracts.publish_record import PublishRecord
 from contracts.session_event import APPLICATION, NEVER, Subscription
-from contracts.state_record import AdmissionState, FailingCheck, Latency, Rates
+from contracts.state_record import AdmissionState, FailingCheck, HookState, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
 from stores.messages import ArrivedMessage
@@ -33,6 +35,16 @@ from tests.admin.cluster.fakes import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, 
 
 SECONDS_BETWEEN = 2.0
 """The components' reporting interval."""
+HOOKS = (
+    HookState("transformations[0]", "SELECT topic FROM messages WHERE topic <> '<b>debug</b>'", True),
+    HookState(
+        "rule alarms", "SELECT 'alarm' AS topic FROM messages", False, None, 3, "MALFORMED_RECORD", "lamps/1"
+    ),
+)
+COUNTS = (
+    HookCounts("transformations[0]", 1_000, changed=12),
+    HookCounts("rule alarms", 1_000, derived=997, failed=3),
+)
 
 
 def fake_clients() -> FakeCluster:
@@ -66,6 +78,9 @@ def fake_parts(statistics: str) -> FakeParts:
     ]
     parts.cluster.sinks.messages().write(0, None, 121, messages)
     parts.states.view = StateView()
+    parts.cluster.questions = Mock(
+        activity=fake_activity, try_hooks=lambda wanted: TrialResult(COUNTS, wanted.topic)
+    )
     parts.kafka.known_groups["sluicemq-sessions"] = Group("sluicemq-sessions", "Stable", ["gw1"], {})
     store = StatisticsStore(statistics)
     now_ms = round(time.time() * 1000)
@@ -73,6 +88,16 @@ def fake_parts(statistics: str) -> FakeParts:
     store.write(0, None, len(steps), steps)
     store.close()
     return parts
+
+
+def fake_activity(_node, client_id, _topic=None):
+    now_ms = round(time.time() * 1000)
+    oldest = Unacknowledged("lamps/00/set", 1, 7, now_ms - 40_000)
+    return ClientActivity(
+        Traffic(912, 31, 40_100, 1_900, now_ms - 2_000, now_ms - 2_000, now_ms - 40_000, 1, 300, 0, oldest),
+        (ClientDrops(client_id, "dropped_expired", 3, now_ms - 90_000),),
+        (Refusal("subscribe", "<b>lamps</b>/#", "not_authorized", 2, now_ms - 60_000),),
+    )
 
 
 def _counted(minutes: int) -> dict[str, int]:
@@ -96,7 +121,7 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
     )  # fmt: skip
     router = replace(
         ACTIVE, started_at_ms=began_ms, version="0.5.0", trigger="realtime", rollover_seconds=60.0, generation=4,
-        generation_started_at_ms=began_ms + 240_000, rollovers=3, shapes=4, last_rollover_ms=840,
+        generation_started_at_ms=began_ms + 240_000, rollovers=3, shapes=4, last_rollover_ms=840, hooks=HOOKS,
     )  # fmt: skip
     listeners = {"tcp": "127.0.0.1:1884", "ws": "127.0.0.1:8085"}
     other = replace(gateway, node="gw2", listeners=listeners, connections=30)

@@ -11,7 +11,7 @@ from tests.edge.gateway.access.harness import until
 
 async def test_one_large_part_per_iteration():
     context, granted = Mock(), []
-    Answers(context, Mock(granted=granted.append), Mock(), Mock())
+    Answers(context, Mock(granted=granted.append), Mock(), Mock(), Mock())
     _, take = context.control.follow.call_args.args
     parts = parts_of(Granted("id", "c", True, 9, tuple(Subscription(f"{n:0100}") for n in range(4_000))))
     for batch in (parts[:2], parts[2:]):

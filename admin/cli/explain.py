@@ -1,0 +1,103 @@
+"""`sluicemq explain`: would this client get this message, and if not, why?"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import asdict
+from functools import partial
+from typing import Annotated
+
+import typer
+
+from admin.cli.cells import plain
+from admin.cli.console import out
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.clients.errors import ClusterError
+from admin.clients.follower import LOADING
+from admin.clients.queued import QueuedMessages
+from admin.clients.view import ClusterView, follow_sessions
+from admin.cluster.cluster import ClusterSettings, open_cluster
+from admin.diagnosis.causes import Question
+from admin.diagnosis.inquiry import inquire
+from admin.errors import AdminError, UsageError
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.topics import validate_topic
+from stores.errors import StoreUrlError
+from stores.open import open_store, require_known_scheme
+
+_POLL_SECONDS = 1.0
+
+
+def explain(
+    client: Annotated[
+        str, typer.Argument(help="The id of the client that should get the message.", show_default=False)
+    ],
+    topic: Annotated[str, typer.Argument(help="The message's topic.", show_default=False)],
+    qos: Annotated[int, typer.Option(min=0, max=2, help="The message's QoS.")] = 1,
+    publisher: Annotated[
+        str | None, typer.Option(metavar="CLIENT", help="The publisher's client id.", show_default=False)
+    ] = None,
+    payload: Annotated[
+        str | None,
+        typer.Option(help="The payload, for the router's hooks.", show_default="the topic's latest message"),
+    ] = None,
+    store: Annotated[
+        str | None,
+        typer.Option(
+            envvar="SLUICEMQ_STORE",
+            help="URL of the session store, to count the client's queue.",
+            show_default="none: a full queue is recognized by its drops",
+        ),
+    ] = None,
+    as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+) -> None:
+    """Say whether a client would get a message on a topic, and if not, why. Nothing is published.
+
+    Exit status 1 if it would not.
+    """
+    topics = topic_names(topic_prefix)
+    try:
+        validate_topic(topic)
+        if store is not None:
+            require_known_scheme(store)
+    except (TopicError, StoreUrlError) as error:
+        raise UsageError(f"{error}.") from error
+    read = [topics.sessions, topics.subscriptions, topics.states, topics.command_answers]
+    connection = checked_connection(kafka, kafka_config, read=read)
+    opener = None if store is None else partial(open_store, store, prefix=topics.prefix)
+    try:
+        with (
+            open_cluster(ClusterSettings(connection, topics.prefix)) as cluster,
+            _loaded_sessions(connection, topics) as view,
+            closing(QueuedMessages(connection, topics, opener)) as queues,
+        ):
+            explanation = inquire(Question(client, topic, qos, publisher, payload), view, cluster, queues)
+    except ClusterError as error:
+        raise AdminError(f"{error}.") from error
+    if as_json:
+        typer.echo(json.dumps(asdict(explanation)))
+    else:
+        for line in (explanation.sentence, *explanation.notes):
+            out.print(plain(line), soft_wrap=True)
+    if explanation.outcome == "no":
+        raise typer.Exit(1)
+
+
+@contextmanager
+def _loaded_sessions(kafka: Kafka, topics: KafkaTopics) -> Iterator[ClusterView]:
+    view, follower = follow_sessions(kafka, topics)
+    follower.start()
+    try:
+        while not follower.wait_for(lambda: follower.status().state != LOADING, _POLL_SECONDS):
+            pass  # the status also changes with time, when Kafka stays silent
+        yield view
+    finally:
+        follower.stop()

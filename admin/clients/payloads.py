@@ -1,0 +1,77 @@
+"""Reads the payloads of retained messages, which the view does not keep."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Protocol
+
+from admin.clients.errors import NotFoundError, NotReadyError
+from admin.clients.previews import preview
+from admin.clients.retained import Place
+from contracts import retained_record
+from contracts.kafka_topics import KafkaTopics
+from contracts.publish_record import PublishRecord
+from kafkaio import Kafka, KafkaException
+from kafkaio.ranges import RangeReader
+from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
+
+_PREVIEWED_BYTES = 64 << 10  # a preview reads the whole record
+_KEPT_PREVIEWS = 1_000
+
+
+class PayloadReader(Protocol):
+    """The interface of `Payloads`."""
+
+    def read(self, topic: str, place: Place) -> PublishRecord:
+        """Read a topic's retained message. Blocking."""
+
+    def previews(self, places: Collection[Place]) -> Mapping[Place, str]:
+        """The beginnings of retained messages, as far as they can be had cheaply. Blocking."""
+
+
+class Payloads:
+    """Reads complete retained messages from Kafka by offset. Thread-safe."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka, self._topic = kafka, topics.retained
+        self._previews: dict[Place, str] = {}
+        """Of the latest calls, because a page asks for the same ones every few seconds."""
+
+    def read(self, topic: str, place: Place) -> PublishRecord:
+        """Read the retained message at a partition and offset.
+
+        Raises:
+            NotReadyError: Kafka is unavailable.
+            NotFoundError: The message has just been replaced.
+        """
+        try:
+            ranges = RangeReader(self._kafka)
+            found = ranges.at(self._topic, place.partition, [place.offset])
+        except KafkaException as error:
+            raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
+        try:
+            message = found[place.offset]
+            record = retained_record.decode(message.key(), message.value(), record_headers(message)).record
+        except (KeyError, RecordError):
+            raise NotFoundError(f"the retained message on {topic!r} is being replaced: try again") from None
+        return record
+
+    def previews(self, places: Collection[Place]) -> Mapping[Place, str]:
+        """The beginnings of retained messages, except of large ones and of those that have just been replaced.
+
+        Raises:
+            NotReadyError: Kafka is unavailable.
+        """
+        known = dict(self._previews)
+        missing = [place for place in places if place not in known and place.size <= _PREVIEWED_BYTES]
+        for partition in {place.partition for place in missing}:
+            wanted = {place.offset: place for place in missing if place.partition == partition}
+            try:
+                found = RangeReader(self._kafka).at(self._topic, partition, wanted)
+            except KafkaException as error:
+                raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
+            for offset, message in found.items():
+                known[wanted[offset]] = preview(message.value() or b"", wanted[offset].size)
+        self._previews = dict(list(known.items())[-_KEPT_PREVIEWS:])
+        return known

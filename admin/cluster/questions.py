@@ -1,0 +1,80 @@
+"""Asks a running component, through Kafka, for what its status reports do not hold."""
+
+from __future__ import annotations
+
+import time
+import uuid
+from contextlib import closing
+from dataclasses import replace
+
+from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError
+from admin.clients.writing import Writer
+from admin.cluster.states import ALIVE, StateView
+from contracts import client_activity, command_answer, hook_trial, typed_json
+from contracts.client_activity import ActivityWanted, ClientActivity
+from contracts.hook_trial import TrialResult, TrialWanted
+from contracts.kafka_topics import KafkaTopics
+from contracts.wall_clock import epoch_ms
+from kafkaio import Kafka, KafkaException, Message
+from kafkaio.batches import follow
+from kafkaio.offsets import from_end
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
+
+_NODE_SECONDS = 5.0
+_NODE_ROUND_TRIPS = 12  # an edge's answer passes through a coordinator's transaction
+_ANSWERING_FORMAT = 3  # the release that introduced this record format is the first that answers
+
+
+class Questions:
+    """Each method blocks until the answer arrives, and raises a `ClusterError` if there is none. Thread-safe."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, states: StateView) -> None:
+        self._kafka, self._topics, self._states = kafka, topics, states
+        self._writer = Writer(kafka)
+
+    def activity(self, node: str, client_id: str, topic: str | None = None) -> ClientActivity:
+        """What a node knows about a client, and whether that may receive a topic."""
+        running = {state.node: state for state, seen in self._states.gateways() if seen.liveness == ALIVE}
+        if node not in running:
+            raise ConflictError(f"its node {node} is not running, or cannot reach Kafka")
+        if running[node].record_format < _ANSWERING_FORMAT:
+            raise ConflictError(f"its node {node} runs an older release")
+        wanted = ActivityWanted(uuid.uuid4().hex, client_id, topic)
+        node_round_trip = (running[node].kafka_round_trip_ms or 0) / 1_000
+        seconds = _NODE_SECONDS + _NODE_ROUND_TRIPS * node_round_trip
+        request = self._topics.disconnects(node), *client_activity.encode_request(wanted)
+        answer = self._ask(f"its node {node}", request, self._topics.command_answers, wanted.command, seconds)
+        try:
+            return command_answer.decode(answer.key(), answer.value()).activity or ClientActivity()
+        except RecordError as error:
+            raise ConflictError(f"the answer of its node {node} is invalid: {error}") from None
+
+    def try_hooks(self, wanted: TrialWanted) -> TrialResult:
+        """What the active router's hooks do. The request's id and time are filled in here."""
+        wanted = replace(wanted, id=uuid.uuid4().hex, at_ms=epoch_ms())
+        topic = self._topics.of_hook_trials().name
+        request = topic, hook_trial.REQUEST_KEY, typed_json.dump(wanted)
+        answer = self._ask("the router", request, topic, wanted.id, hook_trial.SECONDS)
+        result = hook_trial.decode_result(answer.value())
+        if result.failure is not None:
+            raise ConflictError(f"the router cannot try its hooks: {result.failure}")
+        return result
+
+    def _ask(
+        self, who: str, request: tuple[str, bytes, bytes], answers_topic: str, answer_key: str, seconds: float
+    ) -> Message:
+        seconds = round_trip(self._kafka).limit(seconds)
+        try:
+            start = from_end(self._kafka, answers_topic)
+            self._writer.write(*request)
+            deadline = time.monotonic() + seconds
+            with closing(follow(self._kafka, start)) as answers:
+                while time.monotonic() < deadline:
+                    answer = next(answers)
+                    if answer is not None and answer.key() == answer_key.encode():
+                        return answer
+        except (KafkaException, KafkaNotReadyError) as error:
+            raise NotReadyError(f"cannot ask {who} through Kafka at {self._kafka}: {error}") from error
+        raise ClusterTimeoutError(f"{who} has not answered within {seconds:.0f} s")
