@@ -61,7 +61,7 @@ def _traffic(traffic: dict[str, Any]) -> Facts:
 
 
 def _direction(messages: int, octets: int, last_at_ms: int | None) -> Cell:
-    note = None if last_at_ms is None else f"the last {ago(last_at_ms, epoch_ms())}"
+    note = None if last_at_ms is None else f"last message {ago(last_at_ms, epoch_ms())}"
     return Cell(f"{counted(messages, 'message')}, {size(octets)}", note=note)
 
 

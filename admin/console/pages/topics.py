@@ -70,7 +70,7 @@ async def topics(view: View) -> None:
                 "Age", lambda row: Cell(ago(row["last_at_ms"], epoch_ms()), hint=timestamp(row["last_at_ms"]))
             ),
             Column("Messages", lambda row: f"{row['messages']:,}", number=True),
-            Column("Rate", lambda row: rate(row["rate"]), number=True),
+            Column("Per second", lambda row: rate(row["rate"]), number=True),
         ),
         (
             Action("Open", toggle, applies=lambda row: row["has_children"] and not row["is_open"]),
