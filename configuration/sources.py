@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from configuration.errors import ConfigurationError
+from configuration.toml_syntax import parse_toml
 from sluicemq.formats.text_files import TextFileError, read_text
-from sluicemq.formats.toml_files import parse_toml
 
 FILE_VARIABLE = "SLUICEMQ_CONFIG"
 FILE_HELP = "TOML file with settings; flags and environment variables override it."

@@ -15,8 +15,8 @@ from configuration.integrations.bridge import Bridge, Broker
 from configuration.integrations.kafka import FromKafka, ToKafka, check_loops
 from configuration.integrations.values import Table
 from configuration.integrations.webhook import Webhook
+from configuration.toml_syntax import TomlError, parse_toml
 from sluicemq.formats.text_files import TextFileError, read_text
-from sluicemq.formats.toml_files import TomlError, parse_toml
 from telemetry.escaping import printable
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")

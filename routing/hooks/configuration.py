@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from configuration.toml_syntax import TomlError, parse_toml
 from contracts.routed_record import MAX_RULES
 from routing.errors import HooksError
 from sluicemq.formats.text_files import MIB, TextFileError, read_text
-from sluicemq.formats.toml_files import TomlError, parse_toml
 
 DROP, SKIP = "drop", "skip"
 """When a transformation fails on a message: the message is dropped, or it passes unchanged."""

@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
-from py4j.protocol import Py4JError  # type: ignore[import-untyped]
+from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 
@@ -30,7 +30,6 @@ from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
-from routing.errors import HooksError
 from routing.failures import Failure
 from routing.hooks.configuration import HooksConfiguration, Rule, Transformation
 from routing.hooks.hooks import Hooks
@@ -38,7 +37,7 @@ from routing.hooks.reports import KAFKA_ONLY
 from routing.report_log import ReportLog
 from routing.routes.datasource import MqttRoutes
 from routing.sources import register_sources
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.formats.headers import USER_PROPERTY
 
 SAMPLE_MESSAGES = 1_000
 SAMPLE_BYTES = 8 << 20
@@ -75,11 +74,17 @@ class HookTrials:
     ) -> None:
         self._spark, self._kafka, self._topics = spark, kafka, topics
         self._configuration = configuration
-        self.requests = ReportLog(kafka, topics.of_hook_trials())
+        self._requests = ReportLog(kafka, topics.of_hook_trials())
+        self._is_prepared = False
+
+    def prepare(self) -> None:
+        """Create the topic and find its end, unless an earlier call has succeeded."""
+        if not self._is_prepared:
+            self._is_prepared = self._requests.prepare() is not None
 
     def serving(self, is_routing: Callable[[], bool]) -> AbstractContextManager[None]:
-        """Answer during the block, once `requests` is prepared. A standby does not."""
-        return self.requests.following(self._answer, is_routing)
+        """Answer during the block, once `prepare` has succeeded. A standby does not."""
+        return self._requests.following(self._answer, is_routing)
 
     def _answer(self, value: bytes | None) -> None:
         wanted = hook_trial.decode_request(value)
@@ -87,11 +92,12 @@ class HookTrials:
         if seconds <= 0:
             return
         try:
-            result = self._try(wanted, seconds)
-        except (HooksError, KafkaIOError, KafkaException) as error:
-            result = TrialResult(failure=str(error))
-        except (PySparkException, Py4JError) as error:
+            result = self._try(wanted, min(seconds, hook_trial.SECONDS))
+        except (PySparkException, Py4JJavaError) as error:
             result = TrialResult(failure=Failure.of(error).summary)
+        except Exception as error:  # a thread that fails ends the router, and no trial is worth that
+            _log.warning("A trial of the hooks has failed", exc_info=True)
+            result = TrialResult(failure=str(error))
         answer = Record(self._topics.of_hook_trials().name, 0, wanted.id.encode(), typed_json.dump(result))
         try:
             driver_writer(self._kafka).write([answer])
@@ -158,10 +164,16 @@ def _transformed(
             original = by_position[row.partition, row.offset]
             headers = [header.asDict() for header in row.headers]
             after.append(original | {"key": row.topic.encode(), "value": row.value, "headers": headers})
-            changed += after[-1] != original
+            changed += _writable(after[-1]) != _writable(original)
     failed, error = _failures(transformation.name, rows)
     dropped = len(before) - len(after)
     return HookCounts(transformation.name, len(before), changed, dropped, failed=failed, error=error), after
+
+
+def _writable(record: dict[str, Any]) -> tuple[object, ...]:
+    """What a hook can change. The router itself removes some other headers."""
+    properties = [header for header in record["headers"] if header["key"].startswith(USER_PROPERTY)]
+    return record["key"], record["value"], properties
 
 
 def _derived(rule: Rule, sample: Sample, rows: list[Row]) -> HookCounts:

@@ -97,7 +97,7 @@ class HooksFile:
         needed = tuple(one for one in hooks.replaced if any(map(one.applies_from, starts)))
         self._hooks = replace(hooks, replaced=needed)
         if self.trials is not None:
-            self.trials.requests.prepare()
+            self.trials.prepare()
         if self.failures is None:
             return self._hooks
         return replace(self._hooks, reports_to=self.failures.reports.prepare())

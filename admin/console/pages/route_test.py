@@ -43,7 +43,7 @@ async def route_test(view: View) -> None:
             qos = choice_field("QoS", QOS, "1")
             publisher = text_field("Publisher's client ID", hint="Optional")
         payload = text_field(
-            "Payload", hint="Optional, for hooks. By default the topic's latest message.", mono=True
+            "Payload", hint="Optional, for hooks. By default that of the latest message.", mono=True
         )
         with ui.element("div").classes("buttons"):
             ui.button("Test").props("unelevated no-caps text-color=on-accent type=submit")
