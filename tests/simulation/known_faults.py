@@ -76,7 +76,7 @@ def _published(run, name):
 KNOWN_FAULTS = {
     "late-qos-0": KnownFault(
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
-        (70321,),
+        (),  # It is rare. Seed 70321 finds it at commit aed6c4c1.
         _is_qos_0_held_up_by_its_node,
     ),
     "uplink-waits-for-router": KnownFault(
@@ -92,7 +92,7 @@ KNOWN_FAULTS = {
     "half-queue-unseen": KnownFault(
         "Live messages fill half of a queue and pass a retained copy. The verdict allows that, but counts only those "
         "that some client has received by then, and a slow reader may be the only one.",
-        (191,),
+        (),  # It is rare. Seed 191 finds it at commit aed6c4c1.
         _follows_half_a_queue,
     ),
 }
