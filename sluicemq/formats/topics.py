@@ -8,7 +8,8 @@ those table rows whose filter is the topic itself or one of its candidate keys.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
+from dataclasses import dataclass
+from functools import cached_property, lru_cache
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -151,7 +152,8 @@ def _excludes_system_topic(filter: str, topic: str) -> bool:
     return topic.startswith("$") and filter.startswith(("+", "#"))  # [MQTT-4.7.2-1]
 
 
-class Shape(NamedTuple):
+@dataclass(frozen=True)
+class Shape:
     """Where a filter has its wildcards; shared by all filters that differ only in their literal levels."""
 
     depth: int
@@ -161,7 +163,7 @@ class Shape(NamedTuple):
     tail: bool
     """Whether a closing `#` follows."""
 
-    @property
+    @cached_property
     def leading_wildcard(self) -> bool:
         """Whether the first level is a wildcard, which never matches a `$`-topic [MQTT-4.7.2-1]."""
         return self.depth == 0 or self.plus[:1] == (0,)

@@ -77,10 +77,11 @@ def own_stack(tmp_path_factory):
             BasicCredentials(name="fleet", username="fleet", password_hash=hashed, rules=rules)
         )
 
+    (folder / "sink.toml").write_text(f"[sink]\nlimit = {QUEUE_LIMIT}\n")
+
     def with_short_queues(part):
-        return (
-            replace(part, command=[*part.command, f"--limit={QUEUE_LIMIT}"]) if part.name == "sink" else part
-        )
+        configured = {**part.environment, "SLUICEMQ_CONFIG": str(folder / "sink.toml")}
+        return replace(part, environment=configured) if part.name == "sink" else part
 
     options = StackOptions(
         folder / "stack",
@@ -205,7 +206,7 @@ def test_the_route_test_names_each_cause(ann, node):
 
 @pytest.mark.parametrize("node", NODES)
 def test_a_clients_page_shows_its_traffic_refusals_and_drops(ann, node):
-    main = ann.page.locator("main")
+    main = ann.page.locator("#content")
     ann.go(f"/client?id=valve-{node}")
     expect(main).to_contain_text(f"SUBSCRIBE refused{node}/secret/#")
     expect(main).to_contain_text(f"PUBLISH refused{node}/secret/<b>x</b>")
