@@ -80,6 +80,5 @@ def _count(label: str, field: str) -> Column:
 def _failures(row: Row) -> Cell:
     if not row["failures"]:
         return Cell("none", tone="good")
-    return Cell(
-        f"{row['failures']:,}", tone="bad", note=f"last: {row['last_error']} on {row['last_error_topic']}"
-    )
+    error = row["last_error"].replace(".", " ")  # lets Spark's long names wrap
+    return Cell(f"{row['failures']:,}", tone="bad", note=f"last: {error} on {row['last_error_topic']}")

@@ -99,6 +99,7 @@ EXAMPLES = [
     Example("DELETE /authentication/providers/{name}", "Deleted the settings", None, {"name": "http"}),
     Example("PUT /client/subscriptions", "Subscribed c1 to a/#", {"filter": "a/#", "qos": 1}, C1),
     Example("POST /route-test", None, {"topic": "a/b"} | C1),
+    Example("POST /client/explain", None, {"topic": "a/b"} | C1),
     Example("DELETE /client/subscriptions", "Unsubscribed c1 from a/#", None, C1 | {"filter": "a/#"}),
     Example("POST /client/disconnect", "Disconnected the client c1", None, C1),
     Example("DELETE /client", "Cleared the session of c1", None, C1),

@@ -55,6 +55,7 @@ def test_a_trace_collects_its_newest_messages_until_it_is_stopped(admin, traces)
         "step": "acknowledged",
         "after_ms": 12.5,
         "description": "gw1: c2 acknowledged it, packet 3",
+        "is_failure": False,
     }
 
     assert admin.delete(path).status_code == 204

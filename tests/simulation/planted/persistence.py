@@ -53,7 +53,11 @@ FAULTS = {
         invariant="I6",
         description="`BacklogLoader` loads only what the sink has stored, and not the rest of the log.",
         edits=[
-            Edit("coordinator.forwarding.loading:BacklogLoader._complete", "in backlogs.items():", "in ():")
+            Edit(
+                "coordinator.forwarding.loading:BacklogLoader._read_group",
+                "begin, known = backlog.begin, recent[client_id]",
+                "reads[client_id] = _Read(stored, backlog, needs_log=False); continue",
+            )
         ],
         violates={Guarantee.NO_LOSS},
         needs=[{"devices"}, {"lagging_sink"}],

@@ -86,7 +86,7 @@ FAULTS = {
         edits=[
             Edit(
                 "edge.gateway.matching.last_sent:LastSent.is_behind",
-                "if is_copy(message.source_partition):",
+                "if message.is_copy:",
                 "if True:\n            return False\n        if False:",
             )
         ],
