@@ -19,6 +19,7 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
 from contracts.kafka_topics import KafkaTopics
+from contracts.partitioner import partition_of
 from contracts.persisted_record import clients_of
 from edge.mqtt.packets import Will
 from kafkaio.offsets import Offsets
@@ -170,7 +171,9 @@ async def leave_wills_until_one_is_carried(kafka, address):
 
 
 def has_carried_will(kafka):
-    records = RangeReader(kafka).records(TOPICS.sessions, 0, 0, Offsets(kafka).end(TOPICS.sessions, 0))
+    ends = Offsets(kafka).ends(TOPICS.sessions)
+    partition = partition_of(b"leaving", len(ends))
+    records = RangeReader(kafka).records(TOPICS.sessions, partition, 0, ends[partition])
     return any(record.key() == b"leaving" and record.headers() for record in records)
 
 
