@@ -77,6 +77,11 @@ def first_few(items: list[str], separator: str = ", ", most: int = 5) -> str:
     return separator.join(items[:most]) + more
 
 
+def mqtt_version(level: int) -> str:
+    """The version of a protocol level, such as `3.1.1`."""
+    return {3: "3.1", 4: "3.1.1", 5: "5.0"}.get(level, str(level))
+
+
 def node_kind(role: str) -> str:
     """What a node of this role is called: gateway, edge or coordinator."""
     return "gateway" if role == "combined" else role

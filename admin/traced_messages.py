@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from admin.formatting import mqtt_version
+
 _CLIENT_STEPS = ("connect", "connack", "subscribe", "unsubscribe", "ended")
-_VERSIONS = {3: "3.1", 4: "3.1.1", 5: "5.0"}
 _NO_SUBSCRIPTION = 0x11
 
 
@@ -156,7 +157,7 @@ def _describe_client_step(step: dict[str, Any]) -> str:
 
 def _connect_options(step: dict[str, Any]) -> str:
     options = [
-        f"MQTT {_VERSIONS.get(step.get('protocol', 0))}",
+        f"MQTT {mqtt_version(step.get('protocol', 0))}",
         f"user {step['user_name']}" if "user_name" in step else "no user name",
         "clean start" if step.get("clean_start") else "no clean start",
         f"keep alive {step.get('keep_alive')} s",

@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from admin.api.explanations import explain
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.cluster.drops import describe_drop
+from admin.formatting import mqtt_version
 from contracts.client_activity import ClientActivity, Refusal, Traffic
 from contracts.client_drops import ClientDrops
 from contracts.session_event import NEVER, Subscription
@@ -17,8 +18,6 @@ from contracts.session_record import CONNECTED, SessionRecord, StoredWill
 from contracts.subscription_record import SubscriptionRecord
 from contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import RETAIN, first
-
-_VERSIONS = {3: "3.1", 4: "3.1.1", 5: "5.0"}
 
 
 class SubscriptionModel(BaseModel):
@@ -235,7 +234,7 @@ def _fields(client_id: str, session: SessionRecord) -> dict[str, object]:
         "address": session.address or None,
         "client_type": session.client_type,
         "protocol": session.protocol,
-        "protocol_name": _VERSIONS.get(session.protocol, str(session.protocol)),
+        "protocol_name": mqtt_version(session.protocol),
         "keep_alive": session.keep_alive,
         "clean_start": session.clean_start,
         "expiry_seconds": None if session.expiry == NEVER else session.expiry,

@@ -11,7 +11,7 @@ from admin.clients.retained import Place
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
-from kafkaio import Kafka, KafkaException
+from kafkaio import Kafka, KafkaException, Message
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
@@ -45,11 +45,7 @@ class Payloads:
             NotReadyError: Kafka is unavailable.
             NotFoundError: The message has just been replaced.
         """
-        try:
-            ranges = RangeReader(self._kafka)
-            found = ranges.at(self._topic, place.partition, [place.offset])
-        except KafkaException as error:
-            raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
+        found = self._records_at(place.partition, [place.offset])
         try:
             message = found[place.offset]
             record = retained_record.decode(message.key(), message.value(), record_headers(message)).record
@@ -67,11 +63,13 @@ class Payloads:
         missing = [place for place in places if place not in known and place.size <= _PREVIEWED_BYTES]
         for partition in {place.partition for place in missing}:
             wanted = {place.offset: place for place in missing if place.partition == partition}
-            try:
-                found = RangeReader(self._kafka).at(self._topic, partition, wanted)
-            except KafkaException as error:
-                raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
-            for offset, message in found.items():
+            for offset, message in self._records_at(partition, wanted).items():
                 known[wanted[offset]] = preview(message.value() or b"", wanted[offset].size)
         self._previews = dict(list(known.items())[-_KEPT_PREVIEWS:])
         return known
+
+    def _records_at(self, partition: int, offsets: Collection[int]) -> dict[int, Message]:
+        try:
+            return RangeReader(self._kafka).at(self._topic, partition, offsets)
+        except KafkaException as error:
+            raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error

@@ -17,7 +17,7 @@ FrameKey = tuple[int, tuple[int, ...], int | None]
 V5_FLAG = 8
 """The bit of the flags that asks for the MQTT 5.0 form; both versions of MQTT 3 share the other."""
 
-NAMING_CHARACTERS = 200
+SHOWN_TOPIC_CHARACTERS = 200
 """As much of a topic as an operator needs to recognize a message."""
 SHARED_BYTES = 4096
 """From this size on, a packet is written in up to four chunks, of which its receivers share the large ones."""
@@ -96,7 +96,7 @@ class OutgoingMessage:
 
     def drop_content(self) -> None:
         """Free all but the tag and the topic's beginning, once it is written and will not be resent from here."""
-        self.topic = self.topic[:NAMING_CHARACTERS]
+        self.topic = self.topic[:SHOWN_TOPIC_CHARACTERS]
         self.payload, self.size = b"", 0
         self.properties, self._fields = NO_PROPERTIES, None
         self._parts.clear()

@@ -12,7 +12,7 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.context import EdgeContext
-from edge.mqtt.message import NAMING_CHARACTERS
+from edge.mqtt.message import SHOWN_TOPIC_CHARACTERS
 
 
 def report_activity(context: EdgeContext, registry: ConnectionRegistry, wanted: ActivityWanted) -> None:
@@ -52,7 +52,7 @@ def _oldest(connection: Connection) -> Unacknowledged | None:
     if not connection.core.in_flight:
         return None
     first = next(connection.core.session.outbound.unfinished())
-    topic = first.message.topic[:NAMING_CHARACTERS]
+    topic = first.message.topic[:SHOWN_TOPIC_CHARACTERS]
     return Unacknowledged(topic, first.qos, first.packet_id, _epoch_ms_of(first.offered_at))
 
 
