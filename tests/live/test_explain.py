@@ -28,8 +28,8 @@ from tests.stacks import disposable_stack
 from tools.browser import TIMEOUT_MS
 
 pytestmark = [
-    pytest.mark.usefixtures("fleet"),
     pytest.mark.long,
+    pytest.mark.usefixtures("fleet"),
     pytest.mark.timeout(900),
     pytest.mark.only_real("a browser"),
 ]
