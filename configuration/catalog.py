@@ -23,6 +23,7 @@ SECTIONS: tuple[type[Section], ...] = (
     authentication.HttpSection,
     authentication.ScramSection,
     shared.AdminSection,
+    authentication.SingleSignOnSection,
 )
 SETTINGS = {setting.variable: setting for section in SECTIONS for setting in section.settings().values()}
 """By environment variable."""

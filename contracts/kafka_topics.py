@@ -130,11 +130,6 @@ class KafkaTopics(MessageTopics):
         return f"{self.prefix}.msg.downlink.events.{node}"
 
     @property
-    def retained(self) -> str:
-        """The last retained message of each topic: compacted, read whole by every coordinator."""
-        return f"{self.prefix}.msg.retained"
-
-    @property
     def shares(self) -> str:
         """Messages for share groups, one for each (message, group, filter); each partition has one dispatcher."""
         return f"{self.prefix}.msg.shared"

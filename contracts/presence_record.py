@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from urllib.parse import quote
 
 import msgspec
 
+from sluicemq.formats.mount_points import MountPoint, split_client_id
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.formats.topics import MAX_TOPIC_BYTES
 
@@ -49,10 +50,22 @@ class PresenceChange:
         return 2 * len(self.client_id) + len(self.user or "")
 
 
-def topic_of(client_id: str) -> str:
+def messages_of(change: PresenceChange) -> list[tuple[str, bytes]]:
+    """Topics and payloads: one for the whole cluster, and one for the client's tenant if it has any."""
+    messages = [(topic_of(change.client_id), encode(change))]
+    tenant, own_id = split_client_id(change.client_id)
+    if tenant:
+        mount = MountPoint(tenant)
+        added_bytes = len(mount.topic(PRESENCE).encode()) - len(PRESENCE)
+        topic = mount.topic(topic_of(own_id, _MAX_LEVEL_BYTES - added_bytes))
+        messages.append((topic, encode(replace(change, client_id=own_id))))
+    return messages
+
+
+def topic_of(client_id: str, max_level_bytes: int = _MAX_LEVEL_BYTES) -> str:
     """A client's topic, which is valid for any id and differs from that of all others."""
     level = _UNSAFE.sub(lambda found: quote(found[0], safe=""), client_id)
-    if len(level.encode()) > _MAX_LEVEL_BYTES:
+    if len(level.encode()) > max_level_bytes:
         level = "%sha256-" + hashlib.sha256(client_id.encode()).hexdigest()
     return _HEAD + level + _TAIL
 

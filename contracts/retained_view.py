@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import heapq
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from enum import Enum, auto
@@ -18,6 +19,7 @@ from contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRe
 from contracts.retained_record import RetainedRecord
 from contracts.topic_index import TopicIndex
 from sluicemq.formats.headers import USER_PROPERTY_BYTES
+from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _DELETIONS = 10_000
@@ -106,6 +108,9 @@ class RetainedView:
         self._deletion_bytes = 0
         self.charged_messages = self.charged_bytes = 0
         """What counts towards the quota."""
+        self.tenant_messages: Counter[str] = Counter()
+        self.tenant_bytes: Counter[str] = Counter()
+        """The part of that which each tenant's clients have published."""
 
     def __len__(self) -> int:
         return len(self._index)
@@ -122,8 +127,10 @@ class RetainedView:
         """False if `find` would yield nothing."""
         return self._index.may_match(filter)
 
-    def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int] = (0, 0)) -> RetainedEffect:
-        """Apply the record at this partition and offset of the log."""
+    def take(
+        self, record: RetainedRecord, now_ms: int, position: tuple[int, int] = (0, 0), size: int = 0
+    ) -> RetainedEffect:
+        """Apply the record at this partition and offset of the log. A shortened one comes with its charged `size`."""
         self._highest[record.partition] = max(record.offset, self._highest.get(record.partition, -1))
         topic = record.topic
         held = self._index.get(topic)
@@ -137,7 +144,7 @@ class RetainedView:
         if record.is_deletion:
             self._delete(record)
         else:
-            self._put(record, now_ms, position)
+            self._put(record, now_ms, position, size or charged_bytes(record.record))
         return RetainedEffect.NEW
 
     def winner(self, topic: str) -> RetainedRecord | None:
@@ -166,7 +173,7 @@ class RetainedView:
                 self._delete(gone[-1])
         return gone
 
-    def _put(self, record: RetainedRecord, now_ms: int, position: tuple[int, int]) -> None:
+    def _put(self, record: RetainedRecord, now_ms: int, position: tuple[int, int], size: int) -> None:
         message = record.record
         expires_at, sequence = None, 0
         if (expiry := message.properties.message_expiry) is not None:
@@ -180,10 +187,12 @@ class RetainedView:
         held = Retained(
             message.topic, message.payload, message.client_id, sys.intern(message.node), message.qos,
             message.protocol, message.properties, record.partition, record.offset, sequence, expires_at, *position,
-            self._last_read, charged_bytes(message),
+            self._last_read, size,
         )  # fmt: skip
         self.charged_messages += held.size > 0
         self.charged_bytes += held.size
+        if held.client_id.startswith(TENANT_ID_PREFIX):
+            self._charge_tenant(held, 1)
         self._index.put(message.topic, held)
         if expires_at is not None:
             self._expiring += 1
@@ -205,6 +214,15 @@ class RetainedView:
             self._expiring -= held.expires_at_ms is not None
             self.charged_messages -= held.size > 0
             self.charged_bytes -= held.size
+            if held.client_id.startswith(TENANT_ID_PREFIX):
+                self._charge_tenant(held, -1)
+
+    def _charge_tenant(self, held: Retained, sign: int) -> None:
+        tenant, _ = split_client_id(held.client_id)
+        self.tenant_messages[tenant] += sign
+        self.tenant_bytes[tenant] += sign * held.size
+        if not self.tenant_messages[tenant]:
+            del self.tenant_messages[tenant], self.tenant_bytes[tenant]
 
     def _is_current(self, entry: tuple[int, str, int]) -> bool:
         _, topic, sequence = entry

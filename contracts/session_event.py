@@ -332,6 +332,8 @@ class Granted:
     history: StoredHistory | None = None
     left_groups_below_qos_2: bool = False
     """Whether it is or was a member of share groups, and has never left one at QoS 2 or lowered that."""
+    is_taken_over: bool = False
+    """Whether the previous connection of the resumed session had other credentials."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from functools import partial
 
 from contracts.kafka_topics import parse_topic_properties
@@ -46,6 +47,9 @@ class CoordinatorContext:
         self.partitions = partitions
         """Partition counts by Kafka topic."""
         self.settings_log = SettingsLog(self.kafka, self.topics).read()
+        self.tenants = deepcopy(self.settings_log.tenants)
+        self.tenants_offset = self.settings_log.next_offset
+        """From which `TenantUpdates` keeps them current. The settings log's own copy changes in other threads."""
         self.format = FormatWatch(self.kafka, self.topics, self.settings_log.settings)
         self.partitioner = TopicPartitioner(self.settings_log.rules, partitions[self.topics.publishes])
         limits = topic_setting(self.kafka, [self.topics.publishes], RECORD_LIMIT)

@@ -56,6 +56,10 @@ class Success:
     """When to disconnect the client, in epoch seconds; None for never."""
     limits: Limits = NO_LIMITS
     """Those of the stored credentials."""
+    mount_point: str = ""
+    """Its tenant; empty for a client that sees the whole cluster."""
+    client_id_prefix: str = ""
+    """With which a client id that it has chosen must begin."""
 
 
 @dataclass(frozen=True, slots=True)

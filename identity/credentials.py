@@ -13,6 +13,7 @@ from typing import Any, ClassVar, Protocol
 from identity.answers import NO_RULES, ClientType, Failure, Rules, Success
 from identity.errors import InvalidError
 from identity.limits import LABELS, NO_LIMITS, Limits, check_limits
+from identity.mount_points import typed_mount_point
 from identity.patterns import CLIENT_ID, USERNAME, check_pattern
 from identity.rules import check_rules, placeholders
 from identity.scram_names import prepared_name
@@ -45,13 +46,25 @@ class Described:
     is_enabled: bool = True
     """Disabled credentials still match their clients, so that no other credentials or provider accepts those."""
     limits: Limits = NO_LIMITS
+    mount_point: str = ""
+    client_id_prefix: str = ""
+    """These two are as in `Success`."""
 
     def answer(self, provider: str, username: str | None) -> Success | Failure:
         """The result for a client that has proved these credentials; `username` is as in `Success`."""
         if not self.is_enabled:
             return Failure(f"the credentials {self.name!r} are disabled")
         who = f"{provider}:{self.name}"
-        return Success(self.client_type, self.rules, who, self.id, username, limits=self.limits)
+        return Success(
+            self.client_type,
+            self.rules,
+            who,
+            self.id,
+            username,
+            limits=self.limits,
+            mount_point=self.mount_point,
+            client_id_prefix=self.client_id_prefix,
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,6 +123,7 @@ def check_credentials(credentials: Credentials) -> None:
     check_name(credentials.name, "credentials name", 255)
     check_rules(credentials.rules)
     check_limits(credentials.limits)
+    _check_confinement(credentials)
     match credentials:
         case BasicCredentials() if is_anonymous(credentials):
             if credentials.password_hash is not None:
@@ -134,6 +148,17 @@ def check_credentials(credentials: Credentials) -> None:
                 raise InvalidError(f"the credentials {credentials.name!r} need a password")
 
 
+def _check_confinement(credentials: Credentials) -> None:
+    if typed_mount_point(credentials.mount_point) != credentials.mount_point:
+        raise InvalidError(f"the mount point {credentials.mount_point!r} ends with a slash: remove that")
+    if not (prefix := credentials.client_id_prefix):
+        return
+    check_name(prefix, "client id prefix")
+    client_id = credentials.client_id if isinstance(credentials, BasicCredentials) else None
+    if client_id is not None and not client_id.startswith(prefix):
+        raise InvalidError(f"the client id {client_id!r} lacks the prefix {prefix!r}: change one of them")
+
+
 def public_fields(one: Credentials) -> dict[str, Any]:
     """All but the secrets, as JSON values with the names of the HTTP API."""
     return {
@@ -146,6 +171,8 @@ def public_fields(one: Credentials) -> dict[str, Any]:
         "rules": {"publish": one.rules.publish, "subscribe": one.rules.subscribe},
         "enabled": one.is_enabled,
         "limits": {name: getattr(one.limits, name) for name in LABELS},
+        "mount_point": one.mount_point or None,
+        "client_id_prefix": one.client_id_prefix or None,
     }
 
 

@@ -25,6 +25,9 @@ from identity.rule_mistakes import Verbatim
 # A gateway of an earlier release does not read the column `disabled`. With these values it still finds disabled
 # credentials, but accepts no password for them and allows them nothing.
 _LOCKED = {"password_hash": "!", "verifiers": "{}", "publish_rules": "[]", "subscribe_rules": "[]"}  # nosec B105
+# Nor does it know mount points and client id prefixes, and without them it would let a client see all tenants. So such
+# credentials are stored as disabled ones are, with this key in the column `disabled`.
+_ONLY_CONFINED = "is_enabled"
 
 
 def key_of(*values: str | bool | None) -> str:
@@ -56,9 +59,11 @@ def lookup_key(credentials: Credentials) -> str:
 def read(row: CredentialsRow | Row[Any]) -> Credentials:
     """Decode an ORM row, or a result row with the same columns."""
     values = {column: getattr(row, column) for column in _LOCKED}
+    is_enabled = True
     if row.disabled is not None:  # a value that an earlier release has written since is the newer one
         saved = json.loads(row.disabled)
         values |= {column: saved[column] for column, lock in _LOCKED.items() if values[column] == lock}
+        is_enabled = saved.get(_ONLY_CONFINED, False)
     common: dict[str, Any] = {
         "name": row.name,
         "client_type": ClientType(row.client_type),
@@ -67,7 +72,9 @@ def read(row: CredentialsRow | Row[Any]) -> Credentials:
         ),
         "id": row.id,
         "revision": row.revision,
-        "is_enabled": row.disabled is None,
+        "is_enabled": is_enabled,
+        "mount_point": row.mount_point or "",
+        "client_id_prefix": row.client_id_prefix or "",
         "limits": Limits(row.max_connections, row.publish_rate, row.max_subscriptions),
     }
     match Kind(row.kind):
@@ -110,10 +117,16 @@ def columns(credentials: Credentials, revision: int) -> dict[str, Any]:
         "max_connections": credentials.limits.connections,
         "publish_rate": credentials.limits.publish_rate,
         "max_subscriptions": credentials.limits.subscriptions,
+        "mount_point": credentials.mount_point or None,
+        "client_id_prefix": credentials.client_id_prefix or None,
     }
-    if credentials.is_enabled:
+    is_confined = credentials.mount_point or credentials.client_id_prefix
+    if credentials.is_enabled and not is_confined:
         return values
-    return {**values, **_LOCKED, "disabled": json.dumps({column: values[column] for column in _LOCKED})}
+    saved = {column: values[column] for column in _LOCKED}
+    if credentials.is_enabled:
+        saved[_ONLY_CONFINED] = True
+    return {**values, **_LOCKED, "disabled": json.dumps(saved)}
 
 
 def _encode_patterns(patterns: tuple[str, ...] | None) -> str | None:

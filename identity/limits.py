@@ -51,9 +51,9 @@ def with_typed_limits(
         InvalidError: A count is not a number.
     """
     return Limits(
-        limits.connections if connections is None else _count(connections, "connections"),
-        limits.publish_rate if publish_rate is None else _value(publish_rate),
-        limits.subscriptions if subscriptions is None else _count(subscriptions, "subscriptions"),
+        limits.connections if connections is None else typed_count(connections, "connections"),
+        limits.publish_rate if publish_rate is None else typed_value(publish_rate),
+        limits.subscriptions if subscriptions is None else typed_count(subscriptions, "subscriptions"),
     )
 
 
@@ -64,14 +64,16 @@ def _is_rate(text: str) -> bool:
         return False
 
 
-def _value(text: str) -> str | None:
+def typed_value(text: str) -> str | None:
+    """A limit as a user has written it; None for an empty text or `none`."""
     return None if text.strip().lower() in ("", "none") else text.strip()
 
 
-def _count(text: str, name: str) -> int | None:
+def typed_count(text: str, name: str) -> int | None:
+    """The same for a number. Raises `InvalidError`, which names the limit."""
     try:
         # pandas writes 2.0 in a column with empty cells. 2.000 may mean two thousand.
-        return None if _value(text) is None else int(re.sub(r"[.,]00?$", "", text.strip()))
+        return None if typed_value(text) is None else int(re.sub(r"[.,]00?$", "", text.strip()))
     except ValueError:
         raise _invalid_count(name) from None
 

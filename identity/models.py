@@ -54,10 +54,12 @@ class CredentialsRow(Model):
     subscribe_rules: Mapped[str | None]
     revision: Mapped[int]
     disabled: Mapped[str | None]
-    """Null if enabled. Otherwise a JSON object with the values of the columns that `credentials_row` has locked."""
+    """Null, or a JSON object with the values of the columns that `credentials_row` has locked."""
     max_connections: Mapped[int | None]
     publish_rate: Mapped[str | None]
     max_subscriptions: Mapped[int | None]
+    mount_point: Mapped[str | None] = mapped_column(KEY, index=True)
+    client_id_prefix: Mapped[str | None]
 
 
 class UserRow(Model):

@@ -26,6 +26,7 @@ from identity.database import BATCH_ROWS, Database, Group, delete_rows
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
 from identity.limits import Limits
 from identity.models import CredentialsRow, RevisionRow
+from identity.mount_points import MountPoints
 from identity.passwords import with_password
 
 # Prebuilt and without the ORM: building the statement at each CONNECT would cost more than running it.
@@ -98,6 +99,11 @@ class StoredCredentials:
                 found |= {row.id: read(row) for row in session.scalars(query)}
         return found
 
+    def mount_points(self) -> list[str]:
+        """Those that any credentials have, sorted."""
+        with self._database.reading() as session:
+            return _mount_points(session)
+
     def list(self) -> list[Credentials]:
         """All credentials, sorted by name."""
         return list(self.scan())
@@ -134,6 +140,7 @@ class StoredCredentials:
         check_credentials(credentials)
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             added = _insert(session, credentials, revision)
+            _check_apart(session, {credentials.mount_point})
         _record_stored(None, added)
         return added
 
@@ -172,6 +179,7 @@ class StoredCredentials:
                 else:
                     write(row, kept, revision)
                     _flush(session, kept.name)
+            _check_apart(session, {after.mount_point for _, after in changes})
         for before, after in changes:
             _record_stored(before, after)
         added = sum(before is None for before, _ in changes)
@@ -186,12 +194,15 @@ class StoredCredentials:
             EntryExistsError: A change since then conflicts with them.
         """
         remaining = iter(many)
+        mount_points: set[str] = set()
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             try:
                 while batch := list(islice(remaining, BATCH_ROWS)):
                     _write_batch(session, batch, expected, revision)
+                    mount_points.update(credentials.mount_point for credentials in batch)
             except exc.IntegrityError:
                 raise _changed_meanwhile() from None
+            _check_apart(session, mount_points)
 
     def remove(self, name: str) -> None:
         """Remove credentials by name.
@@ -220,6 +231,16 @@ class StoredCredentials:
         """Change only the limits. Raises as `change_rules`."""
         changed = self._change([name], lambda one: replace(one, limits=change(one.limits)))[name]
         record_change(f"Changed the limits of the credentials {name}", name=name, limits=changed.limits)
+        return changed
+
+    def confine(self, name: str, mount_point: str | None, client_id_prefix: str | None) -> Credentials:
+        """Change only these two. None keeps one, and an empty text removes it. Raises as `change_rules`."""
+        given: dict[str, Any] = {"mount_point": mount_point, "client_id_prefix": client_id_prefix}
+        fields = {field: value for field, value in given.items() if value is not None}
+        changed = self._change([name], lambda stored: replace(stored, **fields))[name]
+        record_change(
+            f"Changed the mount point or client id prefix of the credentials {name}", name=name, **fields
+        )
         return changed
 
     def set_enabled(self, name: str, is_enabled: bool) -> Credentials:
@@ -254,7 +275,22 @@ class StoredCredentials:
                 changed[name] = replace(change(read(row)), revision=revision)
                 check_credentials(changed[name])
                 write(row, changed[name], revision)
+            _check_apart(session, {credentials.mount_point for credentials in changed.values()})
         return changed
+
+
+def _mount_points(session: Session) -> list[str]:
+    query = select(CredentialsRow.mount_point).where(CredentialsRow.mount_point.is_not(None)).distinct()
+    return sorted(filter(None, session.scalars(query)))
+
+
+def _check_apart(session: Session, written: set[str]) -> None:
+    """Within the change's transaction, which holds the lock that every other change needs."""
+    if names := written - {""}:
+        session.flush()
+        stored = MountPoints(_mount_points(session))
+        for name in sorted(names):
+            stored.check(name)
 
 
 def _secrets(credentials: Credentials) -> dict[str, Any]:

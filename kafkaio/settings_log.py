@@ -8,11 +8,12 @@ from contextlib import suppress
 
 from confluent_kafka import KafkaError, KafkaException
 
-from contracts import state_record
+from contracts import state_record, tenant_record
 from contracts.cluster_settings import KEY_PREFIX, RecordedSetting, RecordedSettings
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import RULES_KEY_PREFIX, OrderingRules
 from contracts.state_record import ComponentState
+from contracts.tenant_record import TenantRecords
 from contracts.wall_clock import epoch_ms
 from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
@@ -34,7 +35,8 @@ class SettingsLog:
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
         self.kafka, self.topics = kafka, topics
         self.settings = RecordedSettings()
-        """As of the last `read`."""
+        self.tenants = TenantRecords()
+        """Both as of the last `read`."""
         self._others: dict[bytes, bytes] = {}
         self._next_offset = 0
 
@@ -53,9 +55,16 @@ class SettingsLog:
             self._others.pop(key, None)
             if key.startswith(KEY_PREFIX):
                 self.settings.take(key, value)
+            elif key.startswith(tenant_record.KEY_PREFIX):
+                self.tenants.take(key, value)
             elif value is not None:
                 self._others[key] = value
         return self
+
+    @property
+    def next_offset(self) -> int:
+        """Where the last `read` has ended."""
+        return self._next_offset
 
     @property
     def rules(self) -> OrderingRules:
@@ -97,7 +106,10 @@ class SettingsLog:
 
     def propose(self, proposals: Iterable[RecordedSetting | OrderingRules]) -> None:
         """Append records durably. A concurrent writer's may precede them: `read` tells which count."""
-        records = [one.encode() for one in proposals]
+        self.append([proposal.encode() for proposal in proposals])
+
+    def append(self, records: Iterable[tuple[bytes, bytes | None]]) -> None:
+        """Append keys and values durably."""
         reports: list[KafkaError | None] = []
         producer, trip, began_at = new_producer(self.kafka), round_trip(self.kafka), time.monotonic()
         try:

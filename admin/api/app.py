@@ -30,6 +30,7 @@ from admin.api.routes import (
     shared_subscriptions,
     stored_messages,
     subscriptions,
+    tenants,
     topics,
     traces,
     users,
@@ -63,7 +64,7 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     for routes in (
         session, users, credentials, blocked, authentication, view, clients, subscriptions, retained,
         messages, overview, kafka, route_test, shared_subscriptions, delayed, stored_messages, traces, audit,
-        dead_letters, hooks, topics,
+        dead_letters, hooks, topics, tenants,
     ):  # fmt: skip
         api.include_router(routes.router)
     app.include_router(api)

@@ -15,6 +15,7 @@ from identity.credentials import (
     public_fields,
 )
 from identity.limits import Limits
+from identity.mount_points import typed_mount_point
 from identity.passwords import hash_password, scram_verifiers
 from identity.rules import syntax_warnings
 
@@ -75,12 +76,16 @@ class _Given(BaseModel):
     """If omitted, the stored state is kept, and new credentials are enabled."""
     limits: LimitsModel | None = None
     """If omitted, the stored limits are kept."""
+    mount_point: str | None = None
+    """The tenant of its clients. If omitted, the stored one is kept; null removes it."""
+    client_id_prefix: str | None = None
+    """With which the ids of its clients must begin. Omitted and null are as for `mount_point`."""
 
     def omitted(self) -> list[str]:
         """The fields of stored credentials that keep their values."""
-        return [
-            name for name, value in (("is_enabled", self.enabled), ("limits", self.limits)) if value is None
-        ]
+        nullable = ("is_enabled", self.enabled), ("limits", self.limits)
+        unset = (name for name in ("mount_point", "client_id_prefix") if name not in self.model_fields_set)
+        return [*(name for name, value in nullable if value is None), *unset]
 
     def _common(self) -> dict[str, Any]:
         return {
@@ -89,6 +94,8 @@ class _Given(BaseModel):
             "rules": self.rules.rules(),
             "is_enabled": self.enabled is not False,
             "limits": (self.limits or LimitsModel()).limits(),
+            "mount_point": typed_mount_point(self.mount_point),
+            "client_id_prefix": self.client_id_prefix or "",
         }
 
 
@@ -163,6 +170,8 @@ class CredentialsModel(BaseModel):
     rules: RulesModel
     enabled: bool
     limits: LimitsModel
+    mount_point: str | None = None
+    client_id_prefix: str | None = None
     warnings: list[str]
     """RE2 patterns that look like MQTT filters."""
 

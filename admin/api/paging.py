@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Annotated, Generic, TypeVar
 
-from fastapi import Query
+from fastapi import Depends, Query
 from pydantic import BaseModel
+
+from identity.mount_points import typed_mount_point
+from sluicemq.formats.mount_points import MountPoint
 
 T = TypeVar("T")
 
@@ -20,6 +23,15 @@ SearchOrPattern = Annotated[
 ]
 Offset = Annotated[int, Query(ge=0, description="Number of items to skip.")]
 Limit = Annotated[int, Query(ge=1, le=1000, description="Maximum number of items.")]
+
+
+def _tenant(
+    tenant: Annotated[str, Query(description="Only what belongs to the tenant with this mount point.")] = "",
+) -> MountPoint | None:
+    return MountPoint(typed_mount_point(tenant)) if tenant else None
+
+
+Tenant = Annotated[MountPoint | None, Depends(_tenant)]
 
 
 class Page(BaseModel, Generic[T]):

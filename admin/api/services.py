@@ -15,6 +15,7 @@ from identity.blocked import BlockedClients
 from identity.database import Database
 from identity.logins import Logins
 from identity.shared_subscriptions import SharedSubscriptions
+from identity.single_sign_on import SingleSignOn
 from identity.stored_credentials import StoredCredentials
 from identity.stored_providers import StoredProviders
 from identity.unauthorized import UnauthorizedClients
@@ -32,6 +33,7 @@ class Services:
     cluster: ObservedCluster | None = None
     """None if Kafka is not configured."""
     audit_days: float = DEFAULT_DAYS
+    single_sign_on: SingleSignOn | None = None
 
     def __post_init__(self) -> None:
         self.audit = AuditTrail(self.database, self.audit_days)

@@ -10,14 +10,12 @@ import asyncio
 from contextlib import suppress
 from http import HTTPStatus
 
-from starlette.concurrency import run_in_threadpool
 from starlette.requests import HTTPConnection
 from starlette.status import WS_1009_MESSAGE_TOO_BIG
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from admin.api.caller import sent_token
+from admin.api.caller import identify
 from admin.api.problems import ProblemError, problem
-from admin.api.services import Services
 from identity.errors import DatabaseUnavailableError
 from identity.imports.csv_rows import MAX_IMPORT_BYTES
 from identity.roles import UserRole
@@ -86,10 +84,10 @@ class SizeLimits:
             await send({"type": "websocket.close", "code": WS_1009_MESSAGE_TOO_BIG, "reason": "log in first"})
             return {"type": "websocket.disconnect", "code": WS_1009_MESSAGE_TOO_BIG}
 
-        role = None
-        with suppress(DatabaseUnavailableError):
-            role = await self._role(connection)
-        await self._app(connection.scope, limited if role is None else receive, send)
+        caller = None
+        with suppress(DatabaseUnavailableError, ProblemError):
+            caller = await identify(connection)
+        await self._app(connection.scope, limited if caller is None else receive, send)
 
     async def _limit_allowing(self, size: int, connection: HTTPConnection) -> int:
         """Return the caller's limit.
@@ -98,13 +96,14 @@ class SizeLimits:
             ProblemError: `size` exceeds it, or the identity database is unavailable.
         """
         try:
-            role = await self._role(connection)
+            caller = await identify(connection)
         except DatabaseUnavailableError as error:
             raise ProblemError(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from error
-        if role is None:
+        if caller is None:
             limit = MAX_ANONYMOUS_BYTES
             detail = f"{limit >> 10} KiB without a valid login or token: authenticate, or send less"
         else:
+            role = caller.login.role
             limit = MAX_OPERATOR_BYTES if role.includes(UserRole.OPERATOR) else MAX_VIEWER_BYTES
             detail = f"{limit >> 20} MiB for the role {role}: send less in one request"
         if size > limit:
@@ -112,12 +111,6 @@ class SizeLimits:
                 HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the request body exceeds the limit of {detail}"
             )
         return limit
-
-    async def _role(self, connection: HTTPConnection) -> UserRole | None:
-        token, _ = sent_token(connection)
-        services: Services = connection.app.state.services
-        login = await run_in_threadpool(services.logins.find, token) if token else None
-        return None if login is None else login.role
 
 
 async def _reject(error: ProblemError, receive: Receive, send: Send, *, more_body: bool) -> None:

@@ -16,6 +16,7 @@ import msgspec
 
 from admin.backup.entries import Entry, Row
 from admin.errors import AdminError, UsageError
+from contracts.tenant_record import TenantLimits
 
 FORMAT = 1
 IDENTITY, DELAYED, INBOX, GROUPS, SESSIONS, RETAINED = PARTS = (
@@ -56,6 +57,8 @@ class Manifest(msgspec.Struct):
     settings: dict[str, str]
     """The recorded settings that decide a client's type."""
     files: dict[str, File]
+    tenant_limits: dict[str, TenantLimits] = {}
+    """By mount point."""
 
 
 class _Checked(msgspec.Struct):

@@ -96,6 +96,7 @@ def save(
             packet_limit(record_limit(kafka, topics.publishes)),
             {one.name: one.value for one in recorded if one is not None},
             writer.files,
+            settings.tenants.limits,
         )
         writer.finish(manifest)
         record_change(f"Saved a backup in {path.absolute()}", backup=manifest.id, parts=list(manifest.files))

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from itertools import starmap
+
 from admin.backup.folder import Manifest, Notify
 from admin.cluster.states import ALIVE, StateView
 from admin.errors import AdminError
 from admin.kafka_topics import TopicAdministration
 from admin.topic_audit import DEFAULT_PARTITIONS, shared_topics
 from admin.topic_ordering import establish_rules
+from contracts import tenant_record
 from contracts.cluster_settings import RESTORE, STORE, RecordedSetting
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
@@ -90,6 +93,7 @@ class Target:
         agreement = Agreement(self._log.read())
         for name, value in {RESTORE: manifest.id, **manifest.settings}.items():
             agreement.change(RecordedSetting(name, value, _AUTHOR))
+        self._log.append(starmap(tenant_record.encode_limits, manifest.tenant_limits.items()))
         administration.create(wanted, replication, manifest.max_packet_size)
         check_packet_limit(self.kafka, topics, manifest.max_packet_size)
         if self._log.rules != saved:

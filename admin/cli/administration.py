@@ -98,6 +98,7 @@ def administration(
         from admin.cluster.sinks import SinkUrls
         from admin.console.mount import mount_console
         from admin.console.view import HOME
+        from identity.single_sign_on import configured_single_sign_on
         from kafkaio.clock_watch import ClockWatch
     except ModuleNotFoundError as error:
         raise AdminError(f"The administration needs {error.name}: install sluicemq[admin].") from error
@@ -105,6 +106,7 @@ def administration(
     host, port = parse_address(listen)
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     configure_logs(telemetry.log_format, telemetry.log_level, part="admin")
+    single_sign_on = configured_single_sign_on()
     names, connection = topic_names(topic_prefix), None
     topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
     if kafka or kafka_config or configured_text(CONFIG_VARIABLE):
@@ -125,8 +127,10 @@ def administration(
                 ClusterSettings(connection, topic_prefix, SinkUrls(store, message_store, statistics_store))
             )
             cluster.recent.start()
-        services = Services(opened, clients=clients, cluster=cluster, audit_days=audit_days())
-        if services.users.count() == 0:
+        services = Services(
+            opened, clients=clients, cluster=cluster, audit_days=audit_days(), single_sign_on=single_sign_on
+        )
+        if services.users.count() == 0 and single_sign_on is None:
             notify("No users exist yet: create the first with `sluicemq users add NAME`.")
         metrics = ApiMetrics()
         if cluster is not None:

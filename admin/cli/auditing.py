@@ -25,7 +25,7 @@ UNAUDITED = {
     "admin", "coordinator", "demo", "gateway", "integrate", "notebooks", "submit", "up",
     "acl check", "acl list", "audit list", "blocked list", "cluster show", "config show", "credentials list",
     "credentials show", "hooks check", "messages", "share list", "topics acls", "topics check", "topics describe",
-    "unauthorized list", "users list", "dead-letters list", "dead-letters show", "explain",
+    "unauthorized list", "users list", "dead-letters list", "dead-letters show", "explain", "tenants list",
 }  # fmt: skip
 """The commands that run a component or only read. A backup, an export and a trace reveal enough to be audited."""
 

@@ -45,6 +45,7 @@ _BY_TASK = {
     },
     "Control access": {
         "credentials": "credentials:app",
+        "tenants": "tenants:app",
         "acl": "acl:app",
         "blocked": "blocked:app",
         "unauthorized": "unauthorized:app",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Annotated
+from typing import Annotated, TypeVar
 
 import typer
 from rich.table import Table
@@ -28,6 +28,7 @@ from identity.credentials import (
 )
 from identity.filter_rules import FILTER
 from identity.limits import with_typed_limits
+from identity.mount_points import typed_mount_point
 from identity.patterns import CLIENT_ID
 from identity.rules import syntax_warnings
 
@@ -36,6 +37,7 @@ app = typer.Typer(
     no_args_is_help=True,
 )
 
+_Kind = TypeVar("_Kind", BasicCredentials, X509Credentials, ScramCredentials)
 Name = Annotated[str, typer.Argument(help="Name of the credentials.")]
 Type = Annotated[
     ClientType,
@@ -60,6 +62,11 @@ SubscribeFilter = Annotated[
 ]
 NoPublish = Annotated[bool, typer.Option("--no-publish", help="Deny all publishes.")]
 NoSubscribe = Annotated[bool, typer.Option("--no-subscribe", help="Deny all subscriptions.")]
+MountPoint = Annotated[
+    str | None,
+    typer.Option(help="Make their clients a tenant, with topics under this prefix and ids of its own."),
+]
+ClientIdPrefix = Annotated[str | None, typer.Option(help="Reject client ids that do not begin with this.")]
 
 
 @app.command("list")
@@ -114,6 +121,8 @@ def add(
         bool, typer.Option("--no-password", help="Accept matching clients without a password.")
     ] = False,
     password_stdin: PasswordStdin = False,
+    mount_point: MountPoint = None,
+    client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for a client id, a user name or both. Prompts for the password."""
     from identity.passwords import hash_password
@@ -126,6 +135,7 @@ def add(
     credentials = BasicCredentials(
         name=name, client_type=client_type, rules=rules, client_id=client_id, username=username
     )
+    credentials = _confined(credentials, mount_point, client_id_prefix)
     with plain_errors():
         check_credentials(credentials)  # fail before prompting for a password
         if not no_password:
@@ -152,17 +162,17 @@ def add_x509(
     subscribe: Subscribe = None,
     no_publish: NoPublish = False,
     no_subscribe: NoSubscribe = False,
+    mount_point: MountPoint = None,
+    client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for clients with a certificate."""
     rules = Rules(
         _rules(publish, publish_filter, no_publish), _rules(subscribe, subscribe_filter, no_subscribe)
     )
-    _add(
-        database,
-        X509Credentials(
-            name=name, client_type=client_type, rules=rules, common_name=common_name, is_pattern=pattern
-        ),
+    credentials = X509Credentials(
+        name=name, client_type=client_type, rules=rules, common_name=common_name, is_pattern=pattern
     )
+    _add(database, _confined(credentials, mount_point, client_id_prefix))
 
 
 @app.command("add-scram")
@@ -178,6 +188,8 @@ def add_scram(
     no_publish: NoPublish = False,
     no_subscribe: NoSubscribe = False,
     password_stdin: PasswordStdin = False,
+    mount_point: MountPoint = None,
+    client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for SCRAM-SHA-256 and SCRAM-SHA-512 (MQTT 5). Prompts for the password."""
     from identity.passwords import scram_verifiers
@@ -190,7 +202,7 @@ def add_scram(
     credentials = ScramCredentials(
         name=name, client_type=client_type, rules=rules, username=username, verifiers=verifiers
     )
-    _add(database, credentials)
+    _add(database, _confined(credentials, mount_point, client_id_prefix))
 
 
 @app.command()
@@ -244,6 +256,26 @@ def change_limits(
     notify(f"Limits of {name}: {'; '.join(changed.limits.described()) or 'none of their own'}")
 
 
+@app.command()
+def confine(
+    name: Name, database: DatabaseUrl, mount_point: MountPoint = None, client_id_prefix: ClientIdPrefix = None
+) -> None:
+    """Change the mount point or the client id prefix. The value '' removes one.
+
+    Clients that it concerns are disconnected. Under another mount point they get new sessions, and the old ones stay
+    where they are until they expire.
+    """
+    if mount_point is None and client_id_prefix is None:
+        raise UsageError("Give --mount-point or --client-id-prefix.")
+    with identity_database(database) as stored:
+        changed = stored.credentials.confine(
+            name, mount_point and typed_mount_point(mount_point), client_id_prefix
+        )
+    notify(
+        f"{name}: mount point {changed.mount_point or 'none'}; client id prefix {changed.client_id_prefix or 'none'}"
+    )
+
+
 app.command("import")(credentials_files.import_csv)
 app.command("import-mosquitto")(credentials_files.import_mosquitto)
 app.command("export")(credentials_files.export_csv)
@@ -262,6 +294,14 @@ def _rules(patterns: list[str] | None, filters: list[str] | None, nothing: bool)
     if rules and nothing:
         raise UsageError("Give rules, or --no-publish or --no-subscribe for that action: not both.")
     return rules if rules or nothing else None
+
+
+def _confined(credentials: _Kind, mount_point: str | None, client_id_prefix: str | None) -> _Kind:
+    if mount_point == "":  # as from an unset shell variable; such clients would see all tenants
+        raise UsageError("The mount point is empty: give a name, or omit --mount-point.")
+    with plain_errors():
+        name = typed_mount_point(mount_point)
+    return replace(credentials, mount_point=name, client_id_prefix=client_id_prefix or "")
 
 
 def _add(database: str, credentials: Credentials) -> None:
@@ -293,6 +333,7 @@ def _identifiers(one: Credentials) -> Text:
             names = [("common name pattern" if one.is_pattern else "common name", one.common_name)]
         case ScramCredentials():
             names = [("user name", one.username)]
+    names += ("client id prefix", one.client_id_prefix or None), ("mount point", one.mount_point or None)
     return Text("\n").join(Text(f"{what} ").append(plain(name)) for what, name in names if name is not None)
 
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from dataclasses import asdict
 from functools import partial
 from typing import Annotated
@@ -15,22 +14,17 @@ from admin.cli.cells import plain
 from admin.cli.console import out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.clients.errors import ClusterError
-from admin.clients.follower import LOADING
 from admin.clients.queued import QueuedMessages
-from admin.clients.view import ClusterView, follow_sessions
+from admin.clients.view import follow_sessions, loaded
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.diagnosis.causes import Question
 from admin.diagnosis.inquiry import inquire
 from admin.errors import AdminError, UsageError
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import validate_topic
 from stores.errors import StoreUrlError
 from stores.open import open_store, require_known_scheme
-
-_POLL_SECONDS = 1.0
 
 
 def explain(
@@ -76,7 +70,7 @@ def explain(
     try:
         with (
             open_cluster(ClusterSettings(connection, topics.prefix)) as cluster,
-            _loaded_sessions(connection, topics) as view,
+            loaded(*follow_sessions(connection, topics)) as view,
             closing(QueuedMessages(connection, topics, opener)) as queues,
         ):
             explanation = inquire(Question(client, topic, qos, publisher, payload), view, cluster, queues)
@@ -89,15 +83,3 @@ def explain(
             out.print(plain(line), soft_wrap=True)
     if explanation.outcome == "no":
         raise typer.Exit(1)
-
-
-@contextmanager
-def _loaded_sessions(kafka: Kafka, topics: KafkaTopics) -> Iterator[ClusterView]:
-    view, follower = follow_sessions(kafka, topics)
-    follower.start()
-    try:
-        while not follower.wait_for(lambda: follower.status().state != LOADING, _POLL_SECONDS):
-            pass  # the status also changes with time, when Kafka stays silent
-        yield view
-    finally:
-        follower.stop()

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import sys
 import threading
+from contextlib import suppress
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated
 
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from admin.cluster.cluster import ObservedCluster
     from admin.cluster.nodes import Node, RouterDetails
     from admin.cluster.overview import Overview
+    from kafkaio import KafkaConnection
 
 
 def status(
@@ -41,6 +43,12 @@ def status(
     forget_integration: Annotated[
         str | None, typer.Option(metavar="NAME", help="Remove a retired integration from the list, and exit.")
     ] = None,
+    tenant: Annotated[
+        str | None,
+        typer.Option(
+            metavar="MOUNT_POINT", help="Show only this tenant's sessions, retained messages and drops."
+        ),
+    ] = None,
 ) -> None:
     """Show nodes, sessions, messages, routers, sinks and integrations, live, until Ctrl-C.
 
@@ -51,13 +59,42 @@ def status(
     states = [topic_names(topic_prefix).states]
     forgets = any(name is not None for name in (forget_sink, forget_router, forget_integration))
     connection = checked_connection(kafka, kafka_config, read=states, write=states if forgets else ())
+    is_once = as_json or once or not sys.stdout.isatty()
+    if tenant is not None and not forgets:
+        _of_tenant(connection, topic_prefix, tenant, None if is_once else interval, as_json=as_json)
+        return
     with open_cluster(ClusterSettings(connection, topic_prefix)) as cluster:
         if forgets:
             _forget(cluster, forget_sink, forget_router, forget_integration)
-        elif as_json or once or not sys.stdout.isatty():
+        elif is_once:
             _once(cluster, as_json=as_json)
         else:
             _live(cluster, interval)
+
+
+def _of_tenant(
+    kafka: KafkaConnection, topic_prefix: str, tenant: str, interval: float | None, *, as_json: bool
+) -> None:
+    """Without an `interval`, print it once."""
+    from rich.live import Live
+
+    from admin.cli.tenants import TenantPage, observed, tenant_named
+
+    name = tenant_named(tenant)
+    with observed(kafka, topic_prefix) as sources:
+        page = TenantPage(name, *sources)
+        if interval is not None:
+            tick = threading.Event()
+            with suppress(KeyboardInterrupt), Live(page.render(), console=out, screen=True) as live:
+                while not tick.wait(interval):
+                    live.update(TenantPage(name, *sources).render())
+            return
+    if as_json:
+        typer.echo(page.as_json())
+    else:
+        out.print(page.render())
+    if page.status.warnings:
+        raise typer.Exit(1)
 
 
 def _forget(cluster: ObservedCluster, sink: str | None, router: str | None, integration: str | None) -> None:

@@ -78,7 +78,7 @@ class Page:
             _nodes(shown, width),
             *_omitted(len(nodes) - len(shown)),
             *map(_drops, overview.drops),
-            *map(_most_dropped, overview.most_dropped[:_MOST_DROPPED]),
+            *map(dropped_of_one, overview.most_dropped[:_MOST_DROPPED]),
             *_connects(shown),
             *_spools(shown),
             *map(_integration, overview.integrations),
@@ -215,7 +215,8 @@ def _drops(drops: Drops) -> Text:
     return Text.assemble(("dropped ", "bold"), plain(line))
 
 
-def _most_dropped(one: MostDropped) -> Text:
+def dropped_of_one(one: MostDropped) -> Text:
+    """What one client or share group has lost, and why."""
     return Text.assemble(
         (f"{one.kind} ", "bold"),
         plain(f"{one.name!r}: {amount(one.reason, one.count)} dropped, last at "),

@@ -33,6 +33,7 @@ from contracts.subscription_record import SubscriptionRecord
 from identity.changes import record_change
 from kafkaio import Kafka
 from sluicemq.formats.errors import TopicError
+from sluicemq.formats.mount_points import MountPoint, split_client_id
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
 from sluicemq.kafka.timeouts import round_trip
 from stores.port import Store
@@ -112,6 +113,10 @@ class AdministeredClients:
             ClusterTimeoutError: The change was not confirmed in time.
         """
         filter = _valid(wanted.filter)
+        tenant, _ = split_client_id(client_id)
+        if tenant and MountPoint(tenant).own_filter(filter) is None:
+            example = MountPoint(tenant).filter(filter)
+            raise RejectedError(f"the client can receive only under its mount point: write {example!r}")
         floors = self.commands.newest_publishes()
         asked = Subscription(
             filter, wanted.qos, wanted.no_local, wanted.retain_as_published, wanted.retain_handling,

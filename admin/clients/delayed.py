@@ -11,6 +11,7 @@ from enum import Enum, auto
 
 from admin.clients.search import matcher
 from contracts import delayed_record, publish_record
+from sluicemq.formats.mount_points import MountPoint
 
 KEPT_OUTCOMES = 10_000
 """For late and repeated cancellations; about 2 MB."""
@@ -77,10 +78,14 @@ class DelayedMessages:
         """A waiting message, or the outcome of a recent one."""
         return self._pending.get(key) or self._outcomes.get(_digest(key))
 
-    def find(self, search: str, offset: int, limit: int) -> tuple[int, list[DelayedMessage]]:
+    def find(
+        self, search: str, offset: int, limit: int, tenant: MountPoint | None = None
+    ) -> tuple[int, list[DelayedMessage]]:
         """The number of messages whose topic matches a `search.matcher` pattern, and one page, soonest first."""
         is_match = matcher(search)
         found = [one.message for one in self._pending.values() if not search or is_match(one.message.topic)]
+        if tenant is not None:
+            found = [message for message in found if tenant.own_topic(message.topic)]
         return len(found), heapq.nsmallest(offset + limit, found, key=lambda one: one.due_at_ms)[offset:]
 
     def _end(self, key: bytes, outcome: Outcome) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 import msgspec
@@ -11,7 +11,8 @@ from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import retained_record
 from contracts.publish_record import NO_PROPERTIES, MessageProperties
-from contracts.retained_view import Retained, RetainedEffect, RetainedView
+from contracts.retained_view import Retained, RetainedEffect, RetainedView, charged_bytes
+from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _PAYLOAD, _NO_PAYLOAD = b"-", b""
@@ -60,6 +61,7 @@ class RetainedQuery:
     descending: bool = False
     system: bool = True
     """Whether to include `$SYS` topics."""
+    tenant: MountPoint | None = None
 
 
 class RetainedMessages:
@@ -89,10 +91,11 @@ class RetainedMessages:
         """
         found = retained_record.decode(key, value, headers)
         record, size = found.record, len(found.record.payload)
+        charged = charged_bytes(record)
         record.payload = _PAYLOAD if size else _NO_PAYLOAD
         if (properties := record.properties) is not NO_PROPERTIES:
             record.properties = MessageProperties(properties.message_expiry, properties.published_at_ms)
-        verdict = self._view.take(found, now_ms)
+        verdict = self._view.take(found, now_ms, size=charged)
         if verdict is RetainedEffect.STALE:
             return
         topic = found.topic
@@ -113,12 +116,23 @@ class RetainedMessages:
         held = self._view.get(topic)
         return None if held is None else self._message(held)
 
+    @property
+    def tenants(self) -> Iterable[str]:
+        """Those whose clients have published any."""
+        return self._view.tenant_messages
+
+    def of_tenant(self, tenant: str) -> tuple[int, int]:
+        """The messages and bytes that count towards a tenant's limits."""
+        return self._view.tenant_messages[tenant], self._view.tenant_bytes[tenant]
+
     def find(self, query: RetainedQuery, offset: int, limit: int) -> tuple[int, list[RetainedMessage]]:
         """The number of matches, and one page of them."""
         if query.filter is None:
             names = self._names.ordered(self._places)
         else:
             names = sorted(held.topic for held in self._view.find(query.filter) if held is not None)
+        if query.tenant is not None:
+            names = list(filter(query.tenant.own_topic, names))
         if not query.system:
             names = [name for name in names if not name.startswith(SYSTEM_PREFIX)]
         if query.search:

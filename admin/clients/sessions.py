@@ -23,6 +23,7 @@ from contracts.session_record import (
 from contracts.will_record import Will
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import QOS, RETAIN
+from sluicemq.formats.mount_points import MountPoint, split_client_id
 
 
 class _Row(msgspec.Struct, gc=False):
@@ -78,6 +79,7 @@ class ClientQuery:
     node: str | None = None
     sort: str = "client_id"
     descending: bool = False
+    tenant: MountPoint | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +104,9 @@ class SessionsView:
         """The number of sessions per user name."""
         self.connected = 0
         """The number of connected clients."""
+        self.by_tenant: Counter[str] = Counter()
+        self.connected_by_tenant: Counter[str] = Counter()
+        """Each tenant's sessions, and those of them that are connected."""
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -166,6 +171,8 @@ class SessionsView:
         """The matching client ids, sorted."""
         sessions = self._sessions
         names = self._names.ordered(sessions)
+        if query.tenant is not None:
+            names = list(filter(query.tenant.has_client, names))
         if query.node is not None:
             names = [name for name in names if sessions[name].node == query.node]
         if query.client_type is not None:
@@ -184,7 +191,7 @@ class SessionsView:
     def _put(self, client_id: str, session: _Row | None) -> None:
         before = self._sessions.pop(client_id, None)
         if before is not None:
-            self.connected -= before.state == CONNECTED
+            self._count(client_id, before, -1)
             if before.user_name is not None:
                 self._users[before.user_name] -= 1
                 if not self._users[before.user_name]:
@@ -195,10 +202,19 @@ class SessionsView:
             return
         if before is None:
             self._names.add(client_id)
-        self.connected += session.state == CONNECTED
+        self._count(client_id, session, 1)
         self._sessions[client_id] = session
         if session.user_name is not None:
             self._users[session.user_name] += 1
+
+    def _count(self, client_id: str, session: _Row, sign: int) -> None:
+        connected = sign if session.state == CONNECTED else 0
+        self.connected += connected
+        if tenant := split_client_id(client_id)[0]:
+            self.by_tenant[tenant] += sign
+            self.connected_by_tenant[tenant] += connected
+            if not self.by_tenant[tenant]:
+                del self.by_tenant[tenant], self.connected_by_tenant[tenant]
 
     def _put_will(self, client_id: str, connection: str, kept: StoredWill | None) -> None:
         wills = self._wills.setdefault(client_id, {})

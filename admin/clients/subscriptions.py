@@ -13,6 +13,7 @@ from admin.clients.search import is_pattern, matcher
 from contracts import subscription_record
 from contracts.subscription_record import APPLICATION_KIND, SEPARATOR, SubscriptionRecord
 from sluicemq.formats.errors import RecordError
+from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.topics import SHARE_PREFIX, matches
 
 _FEW = 8  # subscriptions of a client that are listed in a tuple, which is a quarter of a set's size
@@ -41,6 +42,8 @@ class SubscriptionQuery:
     sort: str = "filter"
     descending: bool = False
     client_id: str | None = None
+    tenant: MountPoint | None = None
+    """That of the subscribers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +142,8 @@ class SubscriptionsView:
                 names = [name for name in names if any(map(is_match, name.split(SEPARATOR)))]
             else:  # a substring search needs no split
                 names = [name for name in names if is_match(name)]
+        if query.tenant is not None:
+            names = [name for name in names if query.tenant.has_client(name.partition(SEPARATOR)[2])]
         if query.node is not None:
             names = [name for name in names if options[name].node == query.node]
         if query.share_group is not None:

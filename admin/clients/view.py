@@ -8,13 +8,15 @@ from contextlib import contextmanager
 
 from admin.clients.delayed import DelayedMessages
 from admin.clients.errors import NotReadyError
-from admin.clients.follower import UP, Entry, Follower, KafkaFollower
+from admin.clients.follower import LOADING, UP, Entry, Follower, KafkaFollower
 from admin.clients.retained import RetainedMessages
 from admin.clients.sessions import SessionsView
 from admin.clients.subscriptions import SubscriptionsView
 from contracts.kafka_topics import KafkaTopics
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka
+
+_POLL_SECONDS = 0.5
 
 
 class ClusterView:
@@ -79,3 +81,15 @@ def follow_sessions(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, Kaf
     views = {topics.sessions: view.take_session, topics.subscriptions: view.take_subscription}
     view.follower = following = KafkaFollower(kafka, views, view.lock)
     return view, following
+
+
+@contextmanager
+def loaded(view: ClusterView, follower: KafkaFollower) -> Iterator[ClusterView]:
+    """Follow for the time of a block, which begins when the view is loaded or Kafka has failed."""
+    follower.start()
+    try:
+        while not follower.wait_for(lambda: follower.status().state != LOADING, _POLL_SECONDS):
+            pass  # the status also changes with time, when Kafka stays silent
+        yield view
+    finally:
+        follower.stop()

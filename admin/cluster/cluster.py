@@ -30,6 +30,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.state_record import gateway_key, integration_key, router_key, sink_key
 from kafkaio import Kafka
+from kafkaio.settings_log import SettingsLog
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
@@ -139,6 +140,10 @@ class ObservedCluster:
             if seen.liveness == ALIVE:
                 found |= state.share_strategies
         return found
+
+    def settings_log(self) -> SettingsLog:
+        """A new one, for one thread."""
+        return SettingsLog(self._bootstrap, self.names)
 
     def forget_node(self, node: str) -> None:
         """Remove a node from the list. The caller has checked that it is not running."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from admin.cluster.counter_labels import LABELS
@@ -31,6 +31,7 @@ _LABELS = {
 }
 """By kind of component and reason."""
 _OF_OFFSETS = ("retention", "dropped_retention", "deleted_unread")
+_OF_ENDED_SESSIONS = ("session_ended", "dropped_session_ended")
 
 
 def amount(reason: str, count: int) -> str:
@@ -67,8 +68,19 @@ class MostDropped:
     last_at_ms: int
 
 
-def most_dropped_of(view: StateView) -> list[MostDropped]:
+def most_dropped_of(
+    view: StateView, is_wanted: Callable[[str], bool] = lambda _name: True
+) -> list[MostDropped]:
     """The highest counts first, summed over the nodes that a client has used."""
+    taken_over = {client_id for node, _ in view.gateways() for client_id in node.taken_over}
+
+    def describe(component: str, name: str, reason: str) -> str:
+        # Whoever counts what a clean start discards does not know who has asked for it.
+        is_taken_over = name in taken_over and reason in _OF_ENDED_SESSIONS
+        return describe_drop(component, reason) + (
+            ", taken over by other credentials" if is_taken_over else ""
+        )
+
     reported = [("node", node.most_dropped) for node, _ in view.gateways()]
     reported += [("sink", sink.most_dropped) for sink, _ in view.sinks()]
     parts: dict[tuple[str, str, str], list[ClientDrops]] = defaultdict(list)
@@ -80,11 +92,12 @@ def most_dropped_of(view: StateView) -> list[MostDropped]:
             "group" if is_group(name) else "client",
             name,
             reason,
-            describe_drop(component, reason),
+            describe(component, name, reason),
             sum(one.count for one in same),
             max(one.last_at_ms for one in same),
         )
         for (component, name, reason), same in parts.items()
+        if is_wanted(name)
     )
     return sorted(found, key=lambda one: (-one.count, one.name))[:MAX_LISTED]
 

@@ -12,7 +12,7 @@ from typing_extensions import override
 
 from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
-from contracts import state_record
+from contracts import state_record, tenant_record
 from contracts.cluster_settings import KEY_PREFIX, RecordedSettings
 from contracts.state_record import (
     ComponentState,
@@ -22,6 +22,7 @@ from contracts.state_record import (
     SinkState,
     unresponsive_after,
 )
+from contracts.tenant_record import TenantRecords
 from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
 from kafkaio.batches import Batch, last_per_key, offset_of
 from kafkaio.offsets import Offsets
@@ -71,6 +72,7 @@ class StateView:
     """The cluster's recorded settings, which share the topic."""
     own_store_id: str | None = None
     """The id of the session store that this process reads; empty if that has none, None if unknown."""
+    tenants: TenantRecords = field(default_factory=TenantRecords)
 
     @classmethod
     def of(cls, reports: Iterable[ComponentState]) -> StateView:
@@ -84,6 +86,9 @@ class StateView:
         """Apply a record, skipping it if it is malformed."""
         if key and key.startswith(KEY_PREFIX):
             self.settings.take(key, value)
+            return
+        if key and key.startswith(tenant_record.KEY_PREFIX):
+            self.tenants.take(key, value)
             return
         if value is None:
             self._found.pop(key or b"", None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
@@ -38,13 +39,17 @@ class Session:
     user: str
     role: str
     csrf_token: str
+    is_single_sign_on: bool = False
 
 
 class Calls:
     """An API client for one browser session."""
 
-    def __init__(self, app: FastAPI, token: str, address: str) -> None:
-        """`token` is the session cookie's value and `address` the browser's IP address."""
+    def __init__(
+        self, app: FastAPI, token: str, address: str, proxy_headers: Mapping[str, str] | None = None
+    ) -> None:
+        """`token` is the session cookie's value, `address` the browser's, and the headers are for single sign-on."""
+        self._proxy_headers = proxy_headers or {}
         self._app = app
         self._token = token
         self._address = address
@@ -58,7 +63,7 @@ class Calls:
         """
         found = await self.get("/session")
         self._csrf_token = found["csrf_token"]
-        return Session(found["user"], found["role"], found["csrf_token"])
+        return Session(found["user"], found["role"], found["csrf_token"], found["is_single_sign_on"])
 
     async def get(self, path: str, **query: Any) -> Any:
         """Send a GET request, omitting parameters that are None, and return the response's JSON.
@@ -99,7 +104,7 @@ class Calls:
             transport=httpx.ASGITransport(app, raise_app_exceptions=False, client=(self._address, 0)),
             base_url=f"http://console{PREFIX}",
             cookies={COOKIE: self._token},
-            headers={CSRF_HEADER: self._csrf_token or ""},
+            headers={**self._proxy_headers, CSRF_HEADER: self._csrf_token or ""},
         ) as client:
             answer = await client.request(method, path, **request)
         if answer.is_success:

@@ -9,6 +9,7 @@ from typing import Any
 from nicegui import ui
 from nicegui.events import GenericEventArguments
 
+from admin.console.fields import text_field
 from admin.console.static_files import STATIC
 from admin.console.view import HOME, View
 
@@ -72,6 +73,7 @@ class PageRequest:
     limit: int
     sort: str | None
     descending: bool
+    tenant: str = ""
 
 
 Fetch = Callable[[PageRequest], Awaitable[tuple[int, list[Row]]]]
@@ -111,6 +113,7 @@ class Listing:
         empty: str,
         search: str | None = "Search",
         page_size: int = PAGE_SIZE,
+        by_tenant: bool = False,
     ) -> None:
         """`caption` names the rows for screen readers; `empty` is shown if there are none."""
         self._view, self._fetch, self._columns, self._page_size = view, fetch, columns, page_size
@@ -122,11 +125,15 @@ class Listing:
         self._shown = ShownRows()
         self._asked = 0
         self._search: ui.input | None = None
+        self._tenant: ui.input | None = None
         with ui.element("div").classes("tools") as self.tools:
             if search is not None:
                 self._search = ui.input(search, value=view.query.get("search", ""))
                 self._search.props("outlined dense clearable debounce=300 type=search")
                 self._search.on_value_change(self.reload)
+            if by_tenant:
+                self._tenant = text_field("Tenant", view.query.get("tenant", ""))
+                self._tenant.classes("short").props("clearable debounce=300").on_value_change(self.reload)
         with ui.element("div").classes("panel"):
             self._table = _Table().on("act", self._act).on("sort", self._toggle_sort)
         self._table.props["caption"], self._table.props["rows"] = caption, []
@@ -163,7 +170,8 @@ class Listing:
                 self._show(needle, total, rows)
 
     def _request(self, needle: str) -> PageRequest:
-        return PageRequest(needle, self._offset, self._page_size, self._sort, self._descending)
+        tenant = (self._tenant.value or "").strip() if self._tenant else ""
+        return PageRequest(needle, self._offset, self._page_size, self._sort, self._descending, tenant)
 
     def _show(self, needle: str, total: int, rows: Sequence[Row]) -> None:
         self._total = total
@@ -223,6 +231,7 @@ def paged(view: View, path: str, **query: Any) -> Fetch:
     async def fetch(request: PageRequest) -> tuple[int, list[Row]]:
         order = {"sort": request.sort, "descending": request.descending} if request.sort else {}
         asked = {name: value() if callable(value) else value for name, value in query.items()}
+        asked["tenant"] = request.tenant or None
         found = await view.calls.get(
             path, search=request.search or None, offset=request.offset, limit=request.limit, **order, **asked
         )

@@ -44,6 +44,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
         "Access",
         (
             MenuItem("/credentials", "Credentials"),
+            MenuItem("/tenants", "Tenants"),
             MenuItem("/providers", "Authentication"),
             MenuItem("/authorization", "Authorization test"),
             MenuItem("/blocked", "Blocked clients"),

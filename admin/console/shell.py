@@ -113,6 +113,8 @@ def _user_menu(view: View, dark: ui.dark_mode, theme: str) -> None:
             value=theme,
             on_change=lambda event: choose(str(event.value)),
         ).props('dense outlined aria-label="Theme"')
+        if view.session.is_single_sign_on:  # the proxy keeps the login and the password
+            return
         with ui.element("div").classes("buttons"):
             ui.button("Password", on_click=lambda: _change_password(view)).props("flat dense no-caps")
             ui.button("Log out", on_click=log_out).props("flat dense no-caps")

@@ -35,7 +35,10 @@ class View:
             ApiError: The user is not logged in, or the session cannot be checked.
         """
         address = request.client.host if request.client else ""
-        calls = Calls(request.app.state.api, request.cookies.get(COOKIE, ""), address)
+        api, proxy_headers = request.app.state.api, {}
+        if (single_sign_on := api.state.services.single_sign_on) is not None:
+            proxy_headers[single_sign_on.header] = request.headers.get(single_sign_on.header, "")
+        calls = Calls(api, request.cookies.get(COOKIE, ""), address, proxy_headers)
         session = await calls.open()
         return cls(calls, session, dict(request.query_params), request.cookies.get("sluicemq_theme"))
 

@@ -30,6 +30,8 @@ class RunContext:
     tls: SSLContext | None = None
     password: bytes | None = None
     """If set, each client logs in with it and its plan's user name."""
+    tenant: str = ""
+    """If set, each client gives it as its password instead, and the cluster makes that its mount point."""
     is_roaming: bool = False
     """Whether clients currently reconnect and change their subscriptions at random."""
     round_trip: float = 0.0

@@ -93,6 +93,8 @@ class Message:
     """When the first subscriber received it from the router, and not as a retained copy."""
     expiry: int = 0
     """Its Message Expiry Interval in seconds; 0 if it has none."""
+    tenant: str = field(default="", repr=False)
+    """Its payload names it, so that another tenant cannot take it for its own message of the same name."""
 
     def __str__(self) -> str:
         return f"{self.topic}#{self.number}"
@@ -105,7 +107,7 @@ class Message:
     @property
     def payload(self) -> bytes:
         """Contains the message's name, so that one search finds it in the timeline and in Kafka."""
-        return f" {self} ".encode().ljust(_PAYLOAD_BYTES, b".")
+        return f" {self} {self.tenant}".encode().ljust(_PAYLOAD_BYTES, b".")
 
     @property
     def routed_at(self) -> float:

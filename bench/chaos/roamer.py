@@ -6,6 +6,7 @@ import asyncio
 import socket
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -205,6 +206,7 @@ class Roamer:
             wills = self._history.wills[self._will_topic]
             connection.will = Message(self._will_topic, len(wills), 2, connection.opened_at, [node])
             connection.will.delay = self.plan.will_delay
+            connection.will.tenant = self._context.tenant
             wills.append(connection.will)
         if self._session.is_lasting and self._session.connections:
             self._session.connections.append(connection)
@@ -228,7 +230,12 @@ class Roamer:
         return Client(packet, self._receive, flows)
 
     def _connect_packet(self, connection: Connection, keep_alive: int) -> Connect:
-        return connect_packet(self.plan, keep_alive, connection.will, self._context.password, connection.user)
+        packet = connect_packet(
+            self.plan, keep_alive, connection.will, self._context.password, connection.user
+        )
+        if tenant := self._context.tenant:
+            return replace(packet, user_name=connection.user or self.plan.user_name, password=tenant.encode())
+        return packet
 
     def _timeout(self) -> float:
         return _TIMEOUT * (2 if self._is_retrying else 1) + _ROUND_TRIPS * self._context.round_trip

@@ -72,6 +72,7 @@ class Publisher(Roamer):
         retain = (self._retaining.random() if messages else 0) < self.plan.retained
         message = Message(topic, len(messages), qos, self._timeline.now(), [self.node], retain, delay)
         message.expiry = self.plan.expiry
+        message.tenant = self._context.tenant
         name = f"$delayed/{delay}/{topic}" if delay else topic
         properties = Properties(message_expiry_interval=message.expiry) if message.expiry else NO_PROPERTIES
         try:

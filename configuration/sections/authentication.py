@@ -64,11 +64,8 @@ class X509Section(ProviderSettings):
     """Require the client id to equal the certificate's common name."""
 
 
-class JwtSection(ProviderSettings):
-    """Authentication by JSON Web Token. Set one of a secret, a public key and a key set."""
-
-    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_JWT_")
-    table = "auth.jwt"
+class SignedTokens(ProviderSettings):
+    """How JSON Web Tokens are verified."""
 
     secret: SecretStr | None = None
     """HMAC secret, at least as long as the algorithm's hash."""
@@ -88,6 +85,26 @@ class JwtSection(ProviderSettings):
     """Value that `aud` must equal or contain."""
     leeway: Annotated[float, Field(ge=0, le=300)] = 0.0
     """Allowed clock skew in seconds."""
+    jwks_ca_file: Path | None = None
+    """PEM file with the CAs for the key set's server, instead of the system's."""
+    jwks_refresh: Annotated[float, Field(gt=0)] = 300.0
+    """Seconds between refreshes of the key set."""
+    jwks_max_stale: Annotated[float, Field(gt=0)] = 3600.0
+    """Seconds that keys stay in use while refreshes fail."""
+    jwks_min_interval: Annotated[float, Field(ge=1)] = 10.0
+    """Minimum seconds between requests for the key set."""
+    jwks_timeout: Annotated[float, Field(gt=0, le=60)] = 5.0
+    """Timeout of such a request in seconds."""
+    allow_plaintext: bool = False
+    """Allow an `http://` key set URL beyond loopback."""
+
+
+class JwtSection(SignedTokens):
+    """Authentication by JSON Web Token. Set one of a secret, a public key and a key set."""
+
+    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_JWT_")
+    table = "auth.jwt"
+
     must_expire: bool = True
     """Reject tokens without `exp`."""
     claims: Annotated[Texts, Field(default_factory=dict)]
@@ -102,18 +119,26 @@ class JwtSection(ProviderSettings):
     """JSON list of publish rules for tokens without any. Unset allows everything, `[]` nothing."""
     subscribe: Patterns = None
     """JSON list of subscribe rules for tokens without any. Unset allows everything, `[]` nothing."""
-    jwks_ca_file: Path | None = None
-    """PEM file with the CAs for the key set's server, instead of the system's."""
-    jwks_refresh: Annotated[float, Field(gt=0)] = 300.0
-    """Seconds between refreshes of the key set."""
-    jwks_max_stale: Annotated[float, Field(gt=0)] = 3600.0
-    """Seconds that keys stay in use while refreshes fail."""
-    jwks_min_interval: Annotated[float, Field(ge=1)] = 10.0
-    """Minimum seconds between requests for the key set."""
-    jwks_timeout: Annotated[float, Field(gt=0, le=60)] = 5.0
-    """Timeout of such a request in seconds."""
-    allow_plaintext: bool = False
-    """Allow an `http://` key set URL beyond loopback."""
+    mount_point_claim: str = "mount_point"
+    """Claim with the mount point."""
+    must_mount: bool = False
+    """Reject tokens without a mount point, whose clients would see all tenants."""
+
+
+class SingleSignOnSection(SignedTokens):
+    """Single sign-on for the console and the API. Set the issuer, the audience, and one source of keys."""
+
+    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_SSO_")
+    table = "admin.sso"
+
+    header: str = "Authorization"
+    """The request header in which the proxy sends its signed token."""
+    user_claim: str = "email"
+    """Claim with the user's name."""
+    role_claim: str = "role"
+    """Claim with the role, or a list of which the highest counts. Dots lead into an object."""
+    roles: Annotated[Texts, Field(default_factory=dict)]
+    """JSON object that maps the claim's values to `administrator`, `operator` or `viewer`. Unset expects these."""
 
 
 class HttpSection(ProviderSettings):

@@ -87,3 +87,5 @@ class TopicSection(Section):
     """Allow publishes to `$delayed/<seconds>/<topic>`. Use the same on all gateways."""
     exclusive_subscriptions: bool = False
     """Allow `$exclusive/<filter>`, which one client in the cluster holds at a time. Use the same on all gateways."""
+    sparkplug_aware: bool = False
+    """Also retain each Sparkplug B birth under `$sparkplug/certificates/`. Use the same on all gateways."""

@@ -13,11 +13,13 @@ from coordinator.monitoring.broker_topics import BrokerTopics
 from coordinator.monitoring.checks import KafkaCheck, StoreCheck
 from coordinator.monitoring.node_list import LiveNodes, NodeList
 from coordinator.monitoring.router_status import router_failure, router_indicators
+from coordinator.monitoring.tenant_updates import TenantUpdates
 from coordinator.monitoring.trace_switches import TraceSwitches
 from coordinator.publishing.service import PublishingService
 from coordinator.retained.service import RetainedService
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio import OFFSET_BEGINNING, OFFSET_END
+from kafkaio import OFFSET_BEGINNING
+from kafkaio.batches import Batch
 from telemetry.health import CachedCheck, Check
 from telemetry.node.indicators import Indicators, ReadQuotas, quota_indicators, round_trip_indicators
 from telemetry.node.status_reporter import StatusReporter
@@ -62,6 +64,7 @@ class MonitoringService:
                 "sessions": sessions,
                 "settings": lambda: settings,
                 "store_id": store_id,
+                "taken_over": lambda: tuple(counters.taken_over.copy()),
             },
         )
         self.indicators |= round_trip_indicators(counters, lambda: context.round_trip.seconds)
@@ -84,15 +87,14 @@ class MonitoringService:
             context.node, config.sys_interval, live_nodes, coordinators, retained.view, publishing.publish
         )
         self._switches = TraceSwitches(services, counters)
+        self._tenant_updates = TenantUpdates(context.tenants, services)
         services.on_query(GetCoordinatorStatus, lambda _peer, _query, answer: answer(self.status()))
 
     def start(self) -> None:
         """Start reporting, and resume the traces that are still active."""
-        self._context.reader.follow(self._context.topics.traces, {0: OFFSET_BEGINNING}, self._switches.take)
-        if self._context.config.sys_interval:
-            self._context.reader.follow(
-                self._context.topics.states, {0: OFFSET_END}, self._broker_topics.take
-            )
+        context = self._context
+        context.reader.follow(context.topics.traces, {0: OFFSET_BEGINNING}, self._switches.take)
+        context.reader.follow(context.topics.states, {0: context.tenants_offset}, self._take_states)
         self._node_list.start()
         self._broker_topics.start()
         if not self._context.has_edge:
@@ -105,6 +107,11 @@ class MonitoringService:
         self._reporter.stop()
         topics = self._context.topics
         await asyncio.to_thread(self._context.reader.unfollow, topics.traces, topics.states)
+
+    def _take_states(self, batch: Batch) -> None:
+        self._tenant_updates.take(batch)
+        if self._context.config.sys_interval:
+            self._broker_topics.take(batch)
 
     def _store_checks(self) -> dict[str, Check]:
         context = self._context

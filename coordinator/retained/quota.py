@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -15,8 +15,10 @@ from contracts.publish_record import RETAIN_HEADERS
 from contracts.quotas import RETAINED, RETAINED_BYTES, QuotaUsage, fits
 from contracts.retained_record import RetainedRecord
 from contracts.retained_view import RetainedEffect, RetainedView, charged_bytes
+from contracts.tenant_record import TenantRecords
 from coordinator.allowance import StartupAllowance
 from sluicemq.formats.errors import RecordError
+from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
 from telemetry.counters import Counters
 from telemetry.log_throttle import LogThrottle
 
@@ -39,6 +41,8 @@ class _Reservation:
     until: float = 0.0
     added_messages: int = 0
     added_bytes: int = 0
+    tenant: str = ""
+    """That of the first message's publisher; empty for none."""
 
 
 class RetainedQuota:
@@ -51,9 +55,11 @@ class RetainedQuota:
         max_bytes: int,
         counters: Counters,
         clock: Callable[[], float] = time.monotonic,
+        tenants: TenantRecords | None = None,
     ) -> None:
         """A limit of 0 allows any amount. Change the view only through `take` and `expire`."""
         self._view = view
+        self._tenants = tenants or TenantRecords()
         self._counters = counters
         self._clock = clock
         self._max_messages = max_messages
@@ -61,6 +67,8 @@ class RetainedQuota:
         self.allowance = StartupAllowance(max_messages, max_bytes)
         self._reserved: OrderedDict[str, _Reservation] = OrderedDict()
         self._added_messages = self._added_bytes = 0
+        self._tenants_added_messages: Counter[str] = Counter()
+        self._tenants_added_bytes: Counter[str] = Counter()
         self._log_throttle = LogThrottle(_LOG_SECONDS)
         self._lock = threading.Lock()
 
@@ -84,13 +92,16 @@ class RetainedQuota:
         """
         if not message.payload or not (size := _size_of(message)):
             return True
+        tenant = (
+            split_client_id(message.client_id)[0] if message.client_id.startswith(TENANT_ID_PREFIX) else ""
+        )
         with self._lock:
             if self.allowance.is_loading:
                 if can_wait:
                     self.allowance.spend(size)
-            elif setting := self._exceeded(message.topic, size):
+            elif setting := self._exceeded(message.topic, size, tenant):
                 return self._handle_excess(message, setting)
-            reservation = self._reserved.setdefault(message.topic, _Reservation())
+            reservation = self._reserved.setdefault(message.topic, _Reservation(tenant=tenant))
             reservation.writes += 1
             reservation.size = max(reservation.size, size)
             reservation.until = self._clock() + _RESERVED_SECONDS
@@ -129,30 +140,38 @@ class RetainedQuota:
             self._view.charged_bytes + self._added_bytes,
         )
 
-    def _exceeded(self, topic: str, size: int) -> str | None:
+    def _exceeded(self, topic: str, size: int, tenant: str) -> str | None:
         """The setting that leaves no room for a message."""
-        messages, total = self._used()
         held, reservation = self._view.get(topic), self._reserved.get(topic)
-        if before := max(held.size if held else 0, reservation.size if reservation else 0):
-            limit = self._max_bytes + self._max_bytes // _HEADROOM
-            has_room = size <= max(before, _SMALL_BYTES) or fits(total + size - before, limit)
-            return None if has_room else RETAINED_BYTES
-        if not fits(messages + 1, self._max_messages):
-            return RETAINED
-        return None if fits(total + size, self._max_bytes) else RETAINED_BYTES
+        before = max(held.size if held else 0, reservation.size if reservation else 0)
+        setting = _exceeded(self._used(), (self._max_messages, self._max_bytes), before, size)
+        if setting is not None or not tenant:
+            return setting
+        limits = self._tenants.limits_of(tenant)
+        used = (
+            self._view.tenant_messages[tenant] + self._tenants_added_messages[tenant],
+            self._view.tenant_bytes[tenant] + self._tenants_added_bytes[tenant],
+        )
+        if _exceeded(used, (limits.retained or 0, limits.retained_bytes or 0), before, size):
+            return f"the limits of the tenant {tenant!r}"
+        return None
 
     def _recount(self, topic: str) -> None:
         """Update what a reservation adds to the view's totals."""
         reservation, held = self._reserved[topic], self._view.get(topic)
-        self._added_messages -= reservation.added_messages
-        self._added_bytes -= reservation.added_bytes
-        if not reservation.writes:
+        added_messages = added_bytes = 0
+        if reservation.writes:
+            added_messages = int(held is None)
+            added_bytes = max(reservation.size - (held.size if held else 0), 0)
+        else:
             del self._reserved[topic]
-            return
-        reservation.added_messages = int(held is None)
-        reservation.added_bytes = max(reservation.size - (held.size if held else 0), 0)
-        self._added_messages += reservation.added_messages
-        self._added_bytes += reservation.added_bytes
+        self._added_messages += added_messages - reservation.added_messages
+        self._added_bytes += added_bytes - reservation.added_bytes
+        if reservation.tenant:
+            self._tenants_added_messages[reservation.tenant] += added_messages - reservation.added_messages
+            self._tenants_added_bytes[reservation.tenant] += added_bytes - reservation.added_bytes
+        reservation.added_messages = added_messages
+        reservation.added_bytes = added_bytes
 
     def _handle_excess(self, message: InboundMessage, setting: str) -> bool:
         is_published = not (message.qos and message.connection_id)
@@ -171,6 +190,18 @@ class RetainedQuota:
                 extra={"client": message.client_id, "topic": message.topic},
             )
         return is_published
+
+
+def _exceeded(used: tuple[int, int], limits: tuple[int, int], before: int, size: int) -> str | None:
+    """Which of the messages and bytes have no room for a message that replaces one of `before` bytes, or none."""
+    (messages, total), (max_messages, max_bytes) = used, limits
+    if before:
+        limit = max_bytes + max_bytes // _HEADROOM
+        has_room = size <= max(before, _SMALL_BYTES) or fits(total + size - before, limit)
+        return None if has_room else RETAINED_BYTES
+    if not fits(messages + 1, max_messages):
+        return RETAINED
+    return None if fits(total + size, max_bytes) else RETAINED_BYTES
 
 
 def _size_of(message: InboundMessage) -> int:

@@ -45,7 +45,9 @@ class RetainedService:
         partitions = context.partitions[topic]
         self.view = RetainedView()
         config = context.config
-        self.quota = RetainedQuota(self.view, config.retained_max, config.retained_max_bytes, counters)
+        self.quota = RetainedQuota(
+            self.view, config.retained_max, config.retained_max_bytes, counters, tenants=context.tenants
+        )
         self.quota.allowance.is_loading = True
         self._subscriptions_read = subscriptions_read
         self._writer = RetainedWriter(topic, context.publish_appender)

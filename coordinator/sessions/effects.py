@@ -131,6 +131,15 @@ class RemoveTopic:
     client_id: str
 
 
+@dataclass(frozen=True, slots=True)
+class NoteTakeover:
+    """For the log and the status: a client has connected with other credentials than its session had."""
+
+    client_id: str
+    earlier_credentials: str
+    credentials: str
+
+
 Effect = (
     Store
     | StoreRemoval
@@ -144,6 +153,7 @@ Effect = (
     | Subscribe
     | Clear
     | RemoveTopic
+    | NoteTakeover
 )
 
 

@@ -6,15 +6,18 @@ of the owners' group is also a gateway's sign of life (membership.py), so it joi
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import math
 import time
 from collections.abc import Collection
 from dataclasses import replace
+from functools import partial
 
 from typing_extensions import override
 
 from contracts.consumer_groups import sessions_group
+from contracts.link.port import Log
 from contracts.quotas import WILL_BYTES, QuotaUsage
 from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
@@ -28,6 +31,7 @@ from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.quotas import Quotas
 from coordinator.sessions.removal_gate import RemovalGate
 from coordinator.sessions.returns.scheduler import ReturnScheduler
+from coordinator.sessions.tenant_census import TenantCensus
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio.batching import UNHURRIED, Pacer
@@ -83,7 +87,13 @@ class Owner(GroupRole[OwnedPartition]):
         self._partitions = counts[requests]
         self._wills = QuotaUsage(WILL_BYTES, 0, config.wills_max_bytes)
         will_bytes = math.ceil(config.wills_max_bytes / self._partitions)
-        self._quotas = Quotas(config.sessions_limit, config.applications_limit, will_bytes)
+        write_state = partial(
+            asyncio.get_running_loop().call_soon_threadsafe, context.logs.append, Log.STATES
+        )
+        self._tenants = TenantCensus(context.tenants, write_state)
+        self._quotas = Quotas(
+            config.sessions_limit, config.applications_limit, will_bytes, self._tenants.is_full
+        )
         limits = Census(config.sessions_limit, config.applications_limit)
         self.counts = SessionCounts(kafka, group, requests, counts[requests], limits)
         self.sessions = 0
@@ -153,7 +163,9 @@ class Owner(GroupRole[OwnedPartition]):
             {one.number: one.ownership.census for one in partitions}, has_events=bool(batch.records)
         )
         decided_at = time.monotonic()
+        self._tenants.owned = {number: owned.records for number, owned in batch.states.items()}
         awaited = self._decide(batch)
+        self._tenants.report()
         decided = self._with_bookkeeping(awaited, partitions)
         gathered = self._commit(batch, decided, decided_at) if decided else 0.0
         self._watch(partitions)

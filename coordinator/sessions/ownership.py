@@ -94,6 +94,7 @@ from coordinator.sessions.effects import (
     Clear,
     Disconnect,
     Effect,
+    NoteTakeover,
     PublishPresence,
     PublishWill,
     Store,
@@ -174,6 +175,11 @@ class Ownership:
         return Census(len(self._sessions), self._applications)
 
     @property
+    def records(self) -> SessionRecords:
+        """For counting them."""
+        return self._sessions
+
+    @property
     def will_bytes(self) -> int:
         """What its wills count towards their quota."""
         return self._wills.size
@@ -250,16 +256,20 @@ class Ownership:
         self, client_id: str, event: SessionEvent, now_ms: int, others: Census = _NO_SESSIONS
     ) -> list[Effect]:
         """The effects of an event. `others` counts the sessions of all other partitions, for the quotas."""
-        if (
-            self._quotas is not None
-            and isinstance(event, ConnectRequested)
-            and (
-                self._quotas.rejects(self._sessions.get(client_id), event, self.census + others)
-                or self._quotas.rejects_will(self._wills.size, self._wills.growth(client_id, event.will))
-            )
-        ):
+        if isinstance(event, ConnectRequested) and self._exceeds_quota(client_id, event, others):
             return [rejection(client_id, event, QUOTA_EXCEEDED)]
         return list(_APPLIERS[type(event)](self, client_id, event, now_ms))
+
+    def _exceeds_quota(self, client_id: str, event: ConnectRequested, others: Census) -> bool:
+        quotas = self._quotas
+        if quotas is None:
+            return False
+        session = self._sessions.get(client_id)
+        if session is None and quotas.rejects_for_tenant(client_id):
+            return True
+        if quotas.rejects(session, event, self.census + others):
+            return True
+        return quotas.rejects_will(self._wills.size, self._wills.growth(client_id, event.will))
 
     def _connect(self, client_id: str, event: ConnectRequested, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
@@ -565,9 +575,13 @@ class Ownership:
         self, client_id: str, connect: ConnectRequested, now_ms: int, carried_will: Will | None = None
     ) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
+        is_taken_over = False
         if session is not None:
             expires_at_ms = session.expires_at_ms
             has_expired = expires_at_ms is not None and expires_at_ms <= now_ms
+            if session.credentials not in ("", connect.credentials) and not has_expired:
+                is_taken_over = True
+                yield NoteTakeover(client_id, session.credentials, connect.credentials)
             # The two client types queue messages in different places, so a change of type ends the session.
             if connect.clean_start or has_expired or connect.client_type != session.client_type:
                 reason = EXPIRED if has_expired else CLEAN_START if connect.clean_start else TYPE_CHANGED
@@ -606,7 +620,9 @@ class Ownership:
             yield from self.removals.cancel(client_id)
         if not self.returns.waits_for_clearing(client_id):
             moved = session is not None and session.node != connect.node
-            yield self._answer(client_id, session_present=session is not None, moved=moved)
+            yield self._answer(
+                client_id, session_present=session is not None, moved=moved, is_taken_over=is_taken_over
+            )
 
     def _answer_withheld(self, client_id: str) -> Iterator[Effect]:
         """An ended session's queue is cleared, so the next session's connection can be accepted.
@@ -617,7 +633,9 @@ class Ownership:
         if self._sessions[client_id].state == CONNECTED:
             yield self._answer(client_id, session_present=has_subscriptions, moved=has_subscriptions)
 
-    def _answer(self, client_id: str, *, session_present: bool, moved: bool) -> Answer:
+    def _answer(
+        self, client_id: str, *, session_present: bool, moved: bool, is_taken_over: bool = False
+    ) -> Answer:
         session = self._sessions[client_id]
         answer = Granted(
             client_id,
@@ -634,6 +652,7 @@ class Ownership:
             may_decline=session.is_persistent,
             history=session.history,
             left_groups_below_qos_2=self.returns.may_have_messages(client_id) and not session.has_lowered_qos,
+            is_taken_over=is_taken_over and session_present,
         )
         return Answer(session.node, client_id, answer)
 

@@ -38,6 +38,7 @@ class OwnedPartition:
         """Load the state into an empty `ownership`. Raises `KafkaException`."""
         self.number = takeover.partition
         self.ownership = ownership
+        self.records = ownership.records
         self.next_offset = takeover.resume_offset(takeover.committed.offset, may_replay=False)
         """The first event that has not been applied."""
         self.losses: dict[Process, Loss] = {}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
+from itertools import repeat
 
 from contracts import presence_record
 from contracts.publish_record import PublishRecord, encode_headers
@@ -36,20 +37,23 @@ class PresencePublications:
 
     def prepare(self, decided: Sequence[tuple[OwnedPartition, list[Effect]]]) -> list[_Record]:
         """The messages to write now. Adds the records of postponed ones to their partitions' effects."""
-        topic_of, encode = presence_record.topic_of, presence_record.encode
         wanted = [
-            (owned.ownership.presence, effects, one, topic_of(one.change.client_id), encode(one.change))
+            (owned.ownership.presence, effects, effect, presence_record.messages_of(effect.change))
             for owned, effects in decided
-            for one in effects
-            if type(one) is PublishPresence
+            for effect in effects
+            if type(effect) is PublishPresence
         ]
         found = self._routes.of_system(
-            (topic, 1, record_bytes(topic.encode(), payload, self._headers)) for *_, topic, payload in wanted
-        ) or [None] * len(wanted)
+            (topic, 1, record_bytes(topic.encode(), payload, self._headers))
+            for *_, messages in wanted
+            for topic, payload in messages
+        )
+        each_routes = iter(found) if found else repeat(None)
         headers = [*self._headers, *self._routes.version]
         records = []
-        for (presence, effects, effect, topic, payload), routes in zip(wanted, found, strict=True):
-            fits = not isinstance(routes, RoutesTooLargeError)
+        for presence, effects, effect, messages in wanted:
+            routed = [(topic, payload, next(each_routes)) for topic, payload in messages]
+            fits = not any(isinstance(routes, RoutesTooLargeError) for *_, routes in routed)
             if not fits and presence.next_deadline_ms is None:
                 log.warning(
                     "The presence of client %r has too many new subscribers; it waits until the router has loaded them",
@@ -58,9 +62,10 @@ class PresencePublications:
             is_due, stored = presence.settle(effect, fits=fits)
             if stored is not None:
                 effects.append(stored)
-            if is_due:
-                routed = [*headers, routes] if isinstance(routes, tuple) else headers
-                records.append((topic.encode(), payload, routed))
+            for topic, payload, routes in routed if is_due else ():
+                records.append(
+                    (topic.encode(), payload, [*headers, routes] if isinstance(routes, tuple) else headers)
+                )
         return records
 
     def write(self, transaction: Transaction, prepared: Sequence[_Record]) -> None:

@@ -5,17 +5,27 @@ Other owners' counts are those of their last transaction, so concurrent grants c
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from contracts.quotas import fits
 from contracts.session_census import Census
 from contracts.session_event import APPLICATION, ConnectRequested
 from contracts.session_record import SessionRecord
+from sluicemq.formats.mount_points import TENANT_ID_PREFIX
 
 
 class Quotas:
     """An existing session can always be resumed, though perhaps not with a large will."""
 
-    def __init__(self, sessions: int, applications: int, will_bytes: int = 0) -> None:
+    def __init__(
+        self,
+        sessions: int,
+        applications: int,
+        will_bytes: int = 0,
+        is_tenant_full: Callable[[str], bool] = lambda _client_id: False,
+    ) -> None:
         """Takes the limits; 0 for none. That of wills is one partition's share."""
+        self._is_tenant_full = is_tenant_full
         self._will_bytes = will_bytes
         self._sessions = sessions
         self._applications = applications
@@ -23,6 +33,10 @@ class Quotas:
     def rejects_will(self, stored: int, growth: int) -> bool:
         """Whether a CONNECT's will exceeds the limit, given the bytes of the partition's wills and what it adds."""
         return growth > 0 and not fits(stored + growth, self._will_bytes)
+
+    def rejects_for_tenant(self, client_id: str) -> bool:
+        """Whether a new session would exceed the limit of its client's tenant."""
+        return client_id.startswith(TENANT_ID_PREFIX) and self._is_tenant_full(client_id)
 
     def rejects(self, session: SessionRecord | None, event: ConnectRequested, present: Census) -> bool:
         """Whether a CONNECT exceeds a limit, given the client's session and the cluster's count."""

@@ -119,7 +119,7 @@ class ConnectionEvents:
         """Add the automatic subscriptions."""
         if self._rules and connection.core.state is State.CONNECTED:
             self._subscribing.auto_subscribe(
-                connection, subscriptions_for(self._rules, connection.client_id, connection.user_name)
+                connection, subscriptions_for(self._rules, connection.own_id, connection.user_name)
             )
 
     def auth_received(self, connection: Connection, event: AuthReceived) -> None:

@@ -18,6 +18,7 @@ from edge.gateway.connections.unsent import UnsentBudget
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.pipeline import DeliveryPipeline
 from edge.gateway.limits.rate import Rate
+from edge.gateway.limits.tenant_rates import TenantRates
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.monitoring.client_events import ClientEvents
@@ -28,6 +29,7 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing
+from edge.mqtt.events import ConnectReceived
 from sluicemq.kafka.timeouts import round_trip
 from telemetry.announcements import announce
 from telemetry.disk_reserve import DiskReserve
@@ -183,11 +185,19 @@ class Edge:
         from edge.gateway.access.access import open_access
         from edge.gateway.access.retried_access import RetriedAccess
 
+        tenant_rates = TenantRates(self.context.link)
+
+        def accept(connection: Connection, event: ConnectReceived) -> None:
+            if connection.mount is not None:
+                connection.tenant_rate = tenant_rates.of(connection.mount.name)
+                connection.combine_rates()
+            self.sessions.clients.connect(connection, event)
+
         url = None if config.database is None else config.database.get_secret_value()
         arguments = (
             self.context.counters,
             config.connect_timeout,
-            self.sessions.clients.connect,
+            accept,
             self.subscribing.drop_unauthorized,
         )
         if url is not None and self.context.spool is not None and not url.startswith("sqlite"):

@@ -16,7 +16,7 @@ from edge.mqtt.events import (
     ReleaseReceived,
 )
 from edge.mqtt.inflight import Delivery, Gate, Inbound, Session
-from edge.mqtt.message import SHARED_BYTES, V5_FLAG, OutgoingMessage, Parts, SharedTail
+from edge.mqtt.message import MOUNTED_FLAG, SHARED_BYTES, V5_FLAG, OutgoingMessage, Parts, SharedTail
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
@@ -24,6 +24,7 @@ from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.topic_aliases import SentAliases
 from edge.mqtt.wire import Wire, explained
+from sluicemq.formats.mount_points import MountPoint
 
 _PUBACK_HEAD = b"\x40\x02"
 _PUBREC_HEAD = b"\x50\x02"
@@ -52,6 +53,7 @@ class Connection(Wire):
     __slots__ = (
         "_alias_maximum", "_aliases", "_inbound", "_is_persistent", "_outbound", "_receive_maximum", "_sent_aliases",
         "_session", "is_answering", "last_in_at", "last_out_at", "may_receive", "messages_in", "messages_out",
+        "mount",
     )  # fmt: skip
 
     def __init__(
@@ -66,7 +68,9 @@ class Connection(Wire):
         self.is_answering = False
         """Whether the connection has ended, but its transport stays open for the answers to accepted publishes."""
         self.may_receive: Callable[[str], bool] | None = None
-        """If set, a message is delivered only if this allows its topic."""
+        """If set, a message is delivered only if this allows its topic, as the peer would see that."""
+        self.mount: MountPoint | None = None
+        """Set by ``mount_at``."""
         self.messages_in = self.messages_out = 0
         """The PUBLISH packets that it has read, and written."""
         self.last_in_at = self.last_out_at = 0.0
@@ -103,6 +107,11 @@ class Connection(Wire):
     def sends_aliases(self) -> bool:
         """Whether messages to the peer may have topic aliases."""
         return self._sent_aliases is not None
+
+    def mount_at(self, mount: MountPoint) -> None:
+        """After the CONNECT: deliver only this tenant's messages, under the tenant's own topics."""
+        self.mount = mount
+        self._frame_flags |= MOUNTED_FLAG
 
     def pace(self, gate: Gate) -> None:
         """Throttle QoS 1 and 2 deliveries with a gate, in addition to the window.
@@ -146,7 +155,7 @@ class Connection(Wire):
         """
         if self.state is not _CONNECTED:
             return DeliveryOutcome.DROPPED_CLOSED
-        if self.may_receive is not None and not self.may_receive(outgoing.topic):
+        if (self.may_receive or self.mount) and not self._admit(outgoing):
             return DeliveryOutcome.DROPPED_DENIED
         flags = self._frame_flags | qos << 1 | retain
         if not flags & V5_FLAG:
@@ -192,7 +201,18 @@ class Connection(Wire):
 
     def withholds(self, topic: str) -> bool:
         """Whether a message on this topic would be dropped as denied."""
-        return self.may_receive is not None and not self.may_receive(topic)
+        own_topic = topic if self.mount is None else self.mount.own_topic(topic)
+        if own_topic is None:
+            return True
+        return self.may_receive is not None and not self.may_receive(own_topic)
+
+    def _admit(self, outgoing: OutgoingMessage) -> bool:
+        """Prepare a message for a restricted peer; False if it is withheld."""
+        if self.withholds(outgoing.topic):
+            return False
+        if self.mount is not None:
+            outgoing.strip(self.mount)
+        return True
 
     def can_deliver_as(self, packet_id: int) -> bool:
         """Whether ``deliver_as`` may be called with this packet identifier now."""
@@ -228,7 +248,7 @@ class Connection(Wire):
         """
         if not self.can_deliver_as(packet_id):
             raise LocalProtocolError(f"packet identifier {packet_id} cannot be used now")
-        if self.withholds(outgoing.topic):
+        if (self.may_receive or self.mount) and not self._admit(outgoing):
             return DeliveryOutcome.DROPPED_DENIED
         if now is not None:
             self._now = now

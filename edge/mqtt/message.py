@@ -10,12 +10,15 @@ from functools import lru_cache
 from edge.mqtt.primitives import encode_topic, encode_variable
 from edge.mqtt.properties import NO_PROPERTIES, Properties, content_bytes, encode_property_fields
 from edge.mqtt.protocol import PacketType
+from sluicemq.formats.mount_points import MountPoint
 
 FrameKey = tuple[int, tuple[int, ...], int | None]
-"""Flags (bit 0 RETAIN, bits 1 and 2 QoS, bit 3 for MQTT 5.0), subscription identifiers, remaining seconds."""
+"""Flags (bit 0 RETAIN, bits 1 and 2 QoS, then the two below), subscription identifiers, remaining seconds."""
 
 V5_FLAG = 8
 """The bit of the flags that asks for the MQTT 5.0 form; both versions of MQTT 3 share the other."""
+MOUNTED_FLAG = 16
+"""The bit that asks for the form that `strip` has prepared."""
 
 SHOWN_TOPIC_CHARACTERS = 200
 """As much of a topic as an operator needs to recognize a message."""
@@ -65,6 +68,7 @@ class OutgoingMessage:
         "__weakref__",
         "_fields",
         "_parts",
+        "_stripped",
         "expires_at",
         "frames",
         "payload",
@@ -93,6 +97,17 @@ class OutgoingMessage:
         self._fields: bytes | None = None
         self.frames: dict[int | FrameKey, bytes] = {}
         self._parts: dict[int | FrameKey, Parts] = {}
+        self._stripped: OutgoingMessage | None = None
+
+    def strip(self, mount: MountPoint) -> None:
+        """Prepare the form for the clients of its topic's tenant. There is only one, so they all share it."""
+        if self._stripped is not None:
+            return
+        properties = self.properties
+        if properties.response_topic and (own_response := mount.own_topic(properties.response_topic)):
+            properties = properties.changed(response_topic=own_response)
+        own_topic = mount.own_topic(self.topic) or ""
+        self._stripped = OutgoingMessage(own_topic, self.payload, properties, self.expires_at)
 
     def drop_content(self) -> None:
         """Free all but the tag and the topic's beginning, once it is written and will not be resent from here."""
@@ -100,6 +115,7 @@ class OutgoingMessage:
         self.payload, self.size = b"", 0
         self.properties, self._fields = NO_PROPERTIES, None
         self._parts.clear()
+        self._stripped = None
 
     def remaining(self, now: float) -> int | None:
         """Seconds left to live, rounded up; 0 when it has expired, None when it never does."""
@@ -161,6 +177,8 @@ class OutgoingMessage:
         with_topic: bool = True,
     ) -> Parts:
         """Like ``shared_parts``, optionally with a topic alias. The result is not cached."""
+        if flags & MOUNTED_FLAG and self._stripped is not None:
+            return self._stripped.encode(flags, subscription_ids, remaining, alias, with_topic)
         topic = (_cached_topic if len(self.topic) <= _LONGEST_CACHED else encode_topic)(self.topic)
         if not with_topic:
             topic = b"\0\0"

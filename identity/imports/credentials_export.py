@@ -23,7 +23,14 @@ _COLUMNS = (
     "Pub auth rule patterns",
     "Sub auth rule patterns",
 )
-_AFTER_HASH = ("Enabled", "Max connections", "Publish rate", "Max subscriptions")
+_AFTER_HASH = (
+    "Enabled",
+    "Max connections",
+    "Publish rate",
+    "Max subscriptions",
+    "Mount point",
+    "Client ID prefix",
+)
 
 
 def export_credentials(credentials: Iterable[Credentials], *, with_hashes: bool = False) -> str:
@@ -59,6 +66,8 @@ def _row(one: Credentials) -> dict[str, str]:
         "Max connections": str(one.limits.connections or ""),
         "Publish rate": one.limits.publish_rate,
         "Max subscriptions": str(one.limits.subscriptions or ""),
+        "Mount point": one.mount_point,
+        "Client ID prefix": one.client_id_prefix,
     }
     match one:
         case BasicCredentials():

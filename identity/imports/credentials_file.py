@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 
 from identity.answers import NO_RULES, ClientType, Rules
@@ -27,6 +28,7 @@ from identity.imports.disk_collections import DiskList
 from identity.imports.import_report import ImportReport
 from identity.imports.spreadsheet_cells import unescape_cell
 from identity.limits import NO_LIMITS, with_typed_limits
+from identity.mount_points import typed_mount_point
 from identity.passwords import SCRAM_MECHANISMS, check_hash, with_password
 from identity.rules import syntax_warnings
 from identity.stored_credentials import StoredCredentials
@@ -51,6 +53,8 @@ _COLUMNS = (
     "sub_auth_rule_patterns",
     "enabled",
     *_LIMIT_COLUMNS,
+    "mount_point",
+    "client_id_prefix",
     "description",
 )
 _UNUSED_COLUMNS = {
@@ -120,6 +124,8 @@ def _merge(row: Row, stored: Credentials | None) -> Credentials:
         _authentication(row, stored),
         is_enabled=yes_or_no(row["enabled"], "enabled") if row.get("enabled") else was_enabled,
         limits=with_typed_limits(stored.limits if stored else NO_LIMITS, *limits),
+        mount_point=typed_mount_point(_text(row, stored, "mount_point")),
+        client_id_prefix=_text(row, stored, "client_id_prefix"),
         client_type=one_of(ClientType, client_type, "client type"),
         rules=Rules(
             _rules(row.get("pub_auth_rule_patterns"), row.get("publish_filters"), rules.publish),
@@ -128,12 +134,14 @@ def _merge(row: Row, stored: Credentials | None) -> Credentials:
     )
 
 
+def _text(row: Row, stored: Credentials | None, column: str) -> str:
+    """A cell, or the stored field of the same name if the file lacks the column."""
+    return unescape_cell(row[column]) if column in row else getattr(stored, column, None) or ""
+
+
 def _authentication(row: Row, stored: Credentials | None) -> Credentials:
     """The fields that depend on the kind. `stored` may be of another kind and lack some of them."""
-
-    def value(column: str) -> str:
-        return unescape_cell(row[column]) if column in row else getattr(stored, column, None) or ""
-
+    value = partial(_text, row, stored)
     name, password_hash = value("name"), without_label(row.get("password_hash", ""))
     if password_hash and row.get("password"):
         raise InvalidError("the row has both a password and a password hash: empty one of them")

@@ -16,6 +16,7 @@ from identity.credentials_row import lookup_key
 from identity.errors import EntryExistsError, InvalidError
 from identity.imports.disk_collections import DiskDict
 from identity.imports.import_report import ImportReport, widened_credentials
+from identity.mount_points import MountPoints
 from identity.passwords import scram_verifiers, with_password
 from identity.rules import Action, patterns_of
 from identity.stored_credentials import StoredCredentials
@@ -61,6 +62,7 @@ class CredentialsImport:
         self._passwords: DiskDict[bytes] = DiskDict()
         self._cipher = Fernet(Fernet.generate_key())  # plain passwords must not reach the disk
         self._unrestricted: Counter[Action] = Counter()
+        self._mount_points = MountPoints(repository.mount_points())
         for one in repository.scan():
             self.stored[one.name] = one
             self._owners[lookup_key(one)] = one.name
@@ -81,6 +83,9 @@ class CredentialsImport:
             # The fewest iterations that SCRAM allows validate the characters; `finish` computes the real verifiers.
             credentials = replace(credentials, verifiers=scram_verifiers(password, iterations=4_096))
         check_credentials(credentials)
+        if credentials.mount_point:
+            self._mount_points.check(credentials.mount_point)
+            self._mount_points.add(credentials.mount_point)
         if not password and _is_open(credentials):
             self._check_open(before, credentials)
         self._claim_client(before, credentials)

@@ -19,7 +19,7 @@ from identity.errors import InvalidError
 from identity.providers.bounded_http import BoundedHttp, HttpServiceError
 from identity.providers.certificate_names import CertificateError, names_along
 from identity.providers.placeholders import check_template, fill, placeholders_in
-from identity.providers.statements import stated_client_type, stated_end, stated_rules
+from identity.providers.statements import stated_client_type, stated_end, stated_mount_point, stated_rules
 from identity.waiting import outside_wait
 
 PLACEHOLDERS = ("clientid", "username", "password", "address", "cert_common_name")
@@ -117,6 +117,7 @@ class HttpProvider:
                 "http",
                 username=None if "username" in self._used else "",  # unverified unless it was sent
                 expires_at=stated_end(document, "expires_at"),
+                mount_point=stated_mount_point(document, "mount_point"),
             )
         except InvalidError as error:
             raise HttpServiceError(f"invalid response: {error}") from None

@@ -1,4 +1,4 @@
-"""Parses the client type, rules and expiry from JWT claims or an HTTP service's response.
+"""Parses the client type, rules, expiry and mount point from JWT claims or an HTTP service's response.
 
 The source is trusted but may be misconfigured, so every value is validated. Callers prefix errors with the source.
 """
@@ -11,6 +11,7 @@ from typing import Any
 from identity.answers import ClientType, Rules
 from identity.errors import InvalidError
 from identity.filter_rules import DENY
+from identity.mount_points import typed_mount_point
 from identity.rule_mistakes import Verbatim
 from identity.rules import check_rules
 
@@ -65,3 +66,17 @@ def stated_end(document: Mapping[str, Any], name: str) -> float | None:
     if isinstance(value, bool) or not isinstance(value, int | float) or not value >= 0:
         raise InvalidError(f"{name!r} is not a Unix timestamp in seconds")
     return float(value) if value < LATEST else LATEST
+
+
+def stated_mount_point(document: Mapping[str, Any], name: str) -> str:
+    """The mount point in field `name`; empty if absent.
+
+    Raises:
+        InvalidError: It is invalid. So is an empty text, because a client without a mount point sees all tenants.
+    """
+    value = document.get(name)
+    if value is None:
+        return ""
+    if not isinstance(value, str) or not value:
+        raise InvalidError(f"{name!r} is not the name of a mount point")
+    return typed_mount_point(value)

@@ -49,6 +49,11 @@ class MessageTopics:
         return f"{self.prefix}.msg.inbox"
 
     @property
+    def retained(self) -> str:
+        """The last retained message of each topic: compacted, read whole by every coordinator."""
+        return f"{self.prefix}.msg.retained"
+
+    @property
     def sessions(self) -> str:
         """The state of all sessions: compacted, each partition written by its owner only."""
         return f"{self.prefix}.client.session"

@@ -6,7 +6,9 @@ BROKER = "$SYS/broker"
 """The values of the whole cluster are under this, by Mosquitto's names."""
 BROKERS = "$SYS/brokers"
 """Lists the running nodes. A node's own topics are under `$SYS/brokers/<node>/`."""
-PRESENCE = "$SYS/clients/+/state"
+CLIENTS = "$SYS/clients/"
+"""The only part in which a tenant's client may subscribe. It sees its tenant's clients there."""
+PRESENCE = f"{CLIENTS}+/state"
 """Matches the presence messages of all clients."""
 
 

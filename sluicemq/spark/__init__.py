@@ -21,6 +21,7 @@ from sluicemq.spark.exploring.profiles import profile
 from sluicemq.spark.exploring.schemas import infer_schema
 from sluicemq.spark.presence import online_clients, read_presence, read_presence_stream
 from sluicemq.spark.reading import read, read_stream
+from sluicemq.spark.retained_messages import retained
 from sluicemq.spark.sessions import session
 from sluicemq.spark.sparkplug.metrics import sparkplug_metrics
 from sluicemq.spark.writing import write, write_stream
@@ -35,6 +36,7 @@ __all__ = [
     "read_presence",
     "read_presence_stream",
     "read_stream",
+    "retained",
     "session",
     "sparkplug_metrics",
     "write",

@@ -6,6 +6,7 @@ import json
 import time
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Literal
 
 from pyspark.sql import DataFrame, SparkSession
 
@@ -54,6 +55,16 @@ def stream_log(
     if not {"startingoffsets", "startingoffsetsbytimestamp"} & set(map(str.lower, options)):
         ours |= _position("starting", start, topics)
     return spark.readStream.format("kafka").options(**ours).options(**options).load()
+
+
+def read_compacted(spark: SparkSession, name: Literal["retained", "sessions"], cluster: Cluster) -> DataFrame:
+    """A batch of all records in another of the cluster's topics."""
+    require_connector(spark)
+    kafka, topics = load_cluster(cluster)
+    topic = getattr(topics, name)
+    if server.serves(spark):
+        server.check_readable(kafka, topic)
+    return spark.read.format("kafka").options(**source_options(kafka, topics) | {"subscribe": topic}).load()
 
 
 def read_history(

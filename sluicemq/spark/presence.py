@@ -11,11 +11,9 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from sluicemq.formats.positions import EARLIEST, LATEST, PositionLike
 from sluicemq.formats.system_topics import PRESENCE
-from sluicemq.kafka.source import source_options
-from sluicemq.spark import server
-from sluicemq.spark.cluster import Cluster, load_cluster
+from sluicemq.spark.cluster import Cluster
+from sluicemq.spark.log import read_compacted
 from sluicemq.spark.reading import read, read_stream
-from sluicemq.spark.sessions import require_connector
 
 _CHANGE = (
     "client_id string, state string, reason string, time bigint, node string, user string, connection string,"
@@ -58,12 +56,7 @@ def online_clients(spark: SparkSession, **cluster: Unpack[Cluster]) -> DataFrame
     It reads the compacted topic of sessions, which changes in one transaction with the presence messages. So it also
     has the clients that connected before the log's retention, or before presence was switched on.
     """
-    require_connector(spark)
-    kafka, topics = load_cluster(cluster)
-    if server.serves(spark):
-        server.check_readable(kafka, topics.sessions)
-    options = source_options(kafka, topics) | {"subscribe": topics.sessions, "includeHeaders": "false"}
-    return _select_connected(spark.read.format("kafka").options(**options).load())
+    return _select_connected(read_compacted(spark, "sessions", cluster))
 
 
 def _select_changes(messages: DataFrame) -> DataFrame:

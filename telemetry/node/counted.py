@@ -126,6 +126,7 @@ COUNTED = (
         },
         "reason",
     ),
+    Counted("sessions_taken_over", "Sessions taken over with other credentials.", "takeovers_by_others"),
     Counted("deliveries", "Messages sent to clients, or queued for them.", "deliveries"),
     Counted(
         "deliveries_dropped",
@@ -137,6 +138,7 @@ COUNTED = (
             "expired": "dropped_expired",
             "denied": "dropped_denied",
             "unsubscribed": "dropped_unsubscribed",
+            "taken_over": "dropped_taken_over",
             "disconnected": "dropped_disconnected",
             "session_ended": "dropped_session_ended",
             "retention": "dropped_retention",

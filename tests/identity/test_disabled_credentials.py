@@ -59,6 +59,7 @@ def content(database):
 
 def as_in_revision_4(row):
     added = ("disabled", "max_connections", "publish_rate", "max_subscriptions")
+    added += "mount_point", "client_id_prefix"
     return {column: value for column, value in row.items() if column not in added}
 
 

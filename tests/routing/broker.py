@@ -11,9 +11,10 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicCollec
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from contracts import probe_record, publish_record, subscription_record
+from contracts import probe_record, publish_record, retained_record, subscription_record
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from contracts.publish_record import PublishRecord, RouteHit
+from contracts.retained_record import RetainedRecord
 from contracts.subscription_record import SubscriptionRecord
 from tests.new_topics import TIMEOUT, await_leaders
 
@@ -106,6 +107,12 @@ class Broker:
             on_delivery=self._delivered,
         )
         self.producer.poll(0)
+
+    def retain(self, update: RetainedRecord) -> None:
+        value, headers = update.record.payload or None, retained_record.encode_headers(update)
+        self.producer.produce(
+            self.topics.retained, value, update.topic.encode(), headers=headers, on_delivery=self._delivered
+        )
 
     def flush(self) -> None:
         assert self.producer.flush(TIMEOUT) == 0

@@ -26,6 +26,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.writing import write_packet
+from sluicemq.formats.mount_points import MountPoint
 from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 
@@ -181,6 +182,11 @@ class AdministeredPlan(SubscriberPlan):
 
 
 class Administered(Subscriber):
+    @property
+    def _in_cluster(self):
+        tenant = self._context.tenant
+        return MountPoint(tenant).client_id(self.name) if tenant else self.name
+
     async def roam(self):
         await asyncio.gather(super().roam(), self._administer())
 
@@ -195,7 +201,7 @@ class Administered(Subscriber):
                 continue
             if self._choice.random() < _DISCONNECTING:
                 self._record("is disconnected by an administrator")
-                await self._command(partial(commands.send, self.name, DISCONNECT))
+                await self._command(partial(commands.send, self._in_cluster, DISCONNECT))
                 continue
             change = Change(*self._choice.choice(self.plan.changes), self._timeline.now())
             self._session.changes.append(change)
@@ -204,11 +210,13 @@ class Administered(Subscriber):
             change.acknowledged_at = self._timeline.now()
 
     def _send_change(self, commands, change):
+        tenant = self._context.tenant
+        filter = MountPoint(tenant).filter(change.filter) if tenant else change.filter
         if change.qos is None:
-            return commands.send(self.name, CHANGE, filters=[change.filter])
+            return commands.send(self._in_cluster, CHANGE, filters=[filter])
         floors = commands.newest_publishes()
-        wanted = session_event.Subscription(change.filter, change.qos, floors=floors, by_administrator=True)
-        return commands.send(self.name, CHANGE, [wanted])
+        wanted = session_event.Subscription(filter, change.qos, floors=floors, by_administrator=True)
+        return commands.send(self._in_cluster, CHANGE, [wanted])
 
     async def _command(self, send):
         """Repeat it until it is carried out, as the errors advise."""

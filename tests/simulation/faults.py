@@ -24,6 +24,7 @@ from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
 from kafkaio import KafkaException
+from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation import retention, store
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
@@ -82,9 +83,17 @@ def background(run):
 class Stage:
     """What faults act on, and where they are recorded."""
 
-    def __init__(self, context, cluster, clients):
-        self.context, self.cluster, self.random = context, cluster, context.options.random("faults")
-        self._clients = clients
+    def __init__(self, contexts, cluster, clients):
+        """There is a context for each tenant. They share their lists of faults."""
+        self.context, self.cluster, self.random = contexts[0], cluster, contexts[0].options.random("faults")
+        self._contexts, self._clients = contexts, clients
+
+    def sessions(self):
+        """Of all tenants, each with its client id in the cluster."""
+        for context in self._contexts:
+            for session in context.history.sessions:
+                tenant = context.tenant
+                yield MountPoint(tenant).client_id(session.client) if tenant else session.client, session
 
     def node(self, role):
         cluster = self.cluster
@@ -375,7 +384,7 @@ async def short_retention(stage, random):
     age = random.choice((2.0, 10.0))
     while True:
         await asyncio.sleep(random.uniform(0.5, 3.0))
-        retention.clean_up(stage.cluster.topics, stage.context, age)
+        retention.clean_up(stage, age)
 
 
 @background
@@ -457,7 +466,7 @@ async def inquiries(stage, random):
 
     while not context.draining.is_set():
         await asyncio.sleep(random.uniform(1.0, 6.0))
-        client_id = random.choice([session.client for session in context.history.sessions] or ["nobody"])
+        client_id = random.choice([client_id for client_id, _ in stage.sessions()] or ["nobody"])
         with suppress(ClusterTimeoutError, NotReadyError, KafkaException):
             if traffic := await asyncio.to_thread(inquire, random.choice(reports).node, client_id):
                 assert (traffic.oldest is not None) == (traffic.in_flight > 0), traffic

@@ -25,8 +25,12 @@ def explain(run, violation):
     counts = Counter(f"{other.guarantee} ({other.kind})" for other in run.violations)
     return "\n".join(
         (
-            f"VIOLATED: {violation.guarantee}: {violation.text}",
-            *(_line(at, text)[:_LINE] for at, text in _timeline(run, violation.text)),
+            f"VIOLATED: {violation.guarantee}: {violation.text}"
+            + (violation.tenant and f" [{violation.tenant}]"),
+            *(
+                _line(at, text)[:_LINE]
+                for at, text in _timeline(run.seen_by(violation.tenant), violation.text)
+            ),
             *(f"Also: {other.guarantee}: {other.text}" for other in _first_of_other_kinds(run, violation)),
             f"All violations: {', '.join(f'{count} of {name}' for name, count in counts.items())}",
         )

@@ -15,8 +15,9 @@ _EXCHANGES = 40.0
 """Seconds for which `tbmq.msg.all` must keep a QoS 2 message: its publisher may be away for so long."""
 
 
-def clean_up(topics, context, age):
+def clean_up(stage, age):
     """Compact, and delete what is older than `age` seconds and has been passed on."""
+    topics, context = stage.cluster.topics, stage.context
     for topic in broker.topics.values():
         for partition in topic.partitions if topic.settings["cleanup.policy"] == "compact" else ():
             partition.compact()
@@ -26,7 +27,7 @@ def clean_up(topics, context, age):
     for topic, group in ((topics.shares, shares_group), (topics.session_requests, sessions_group)):
         offsets = broker.groups[group(topics.prefix)].offsets
         _delete(topic, {number: offset for (_, number), (offset, _) in offsets.items()}, age)
-    _delete(topics.persisted, _stored(topics.persisted, context.history), age)
+    _delete(topics.persisted, _stored(topics.persisted, stage.sessions()), age)
 
 
 def _current_outage(context):
@@ -36,7 +37,7 @@ def _current_outage(context):
     return max((now - fault.began_at for fault in faults), default=0)
 
 
-def _stored(topic, history):
+def _stored(topic, sessions):
     """By partition, the offset before which only the store is needed.
 
     What its limit has trimmed is only in the log. And a connected client reads the log, however far behind it is.
@@ -46,11 +47,11 @@ def _stored(topic, history):
         if (position := stored.partition_position(number)) is not None:
             trimmed = (overflow.first for overflow in stored.overflows(number).values())
             ends[number] = min([position.next_offset, *trimmed])
-    for session in history.sessions:
-        number = partition_of(session.client.encode(), partitions)
+    for client_id, session in sessions:
+        number = partition_of(client_id.encode(), partitions)
         is_connected = session.is_lasting and session.connections[-1].ended_at == NEVER
         if is_connected and number in ends and not session.is_application:
-            queued = stored.backlog(number, session.client, max_bytes=1).messages
+            queued = stored.backlog(number, client_id, max_bytes=1).messages
             ends[number] = min([ends[number], *(message.offset for message in queued)])
     return ends
 

@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from admin.share_entities import entity_topic
@@ -24,7 +24,8 @@ from bench.chaos.workload import Workload
 from contracts import state_record
 from kafkaio.topics import create_topics
 from sluicemq.formats.errors import RecordError
-from tests.simulation import limits, store
+from sluicemq.formats.mount_points import MountPoint
+from tests.simulation import limits, store, tenants
 from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster
 from tests.simulation.faults import BACKGROUND, FAULTS, Stage
@@ -48,6 +49,7 @@ class Violation:
     guarantee: str
     kind: str
     text: str
+    tenant: str = ""
 
 
 @dataclass
@@ -62,11 +64,16 @@ class Run:
     violations: list[Violation] = field(default_factory=list)
     checked: dict[str, int] = field(default_factory=dict)
     """The number of cases, by guarantee."""
+    tenants: dict[str, History] = field(default_factory=dict)
+    """If there are any, `history` has only the faults and the counts of drops."""
+
+    def seen_by(self, tenant):
+        return replace(self, history=self.tenants[tenant]) if tenant else self
 
     @property
     def digest(self):
         """Of everything that the clients saw, and of where and when each record was appended."""
-        digest = hashlib.sha256(repr(self.history).encode())
+        digest = hashlib.sha256("".join(map(repr, (self.history, *self.tenants.values()))).encode())
         for topic in broker.topics.values():
             for partition in topic.partitions:
                 digest.update(repr([(entry.key, entry.appended_at) for entry in partition.journal]).encode())
@@ -115,6 +122,9 @@ def run_scenario(scenario):
     limits.apply(scenario.tiny)
     broker.speed, store.server.seconds_per_call = scenario.speed, scenario.speed.latency
     sys.stdout = io.StringIO()  # Nodes announce their addresses there.
+    if scenario.tenants:
+        tenants.mount_clients(tenants.in_password, scenario.layout.settings["application_clients"])
+        scenario.layout.settings |= tenants.AUTHENTICATING
     with tempfile.TemporaryDirectory() as folder:
         if scenario.spooling_edge:
             spool = {"spool": Path(folder), "spool_qos2": 2 in scenario.spooled_levels}
@@ -144,7 +154,9 @@ def _run(scenario, cluster):
     timeline = _Timeline(cluster.components)
     logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[timeline], force=True)
     history = History(nodes, offline=timeline.offline, limits=scenario.limits, drops=[])
-    run = Run(history, timeline.events, timeline.began_at)
+    run = Run(
+        history, timeline.events, timeline.began_at, tenants=tenants.histories_of(scenario.tenants, history)
+    )
     options = Options(scenario.seed, calm=0.0, rate=1.0, presence="presence" in scenario.features)
     try:
         cluster.start()
@@ -152,23 +164,49 @@ def _run(scenario, cluster):
         run.violations.append(Violation(RECOVERY, "start", str(error)))
         return run
     forbid_reads(cluster)
-    create_topics(KAFKA, [entity_topic(cluster.topics, APPLICATIONS_FILTER, scenario.layout.partitions)])
-    asyncio.run(_drive(scenario, cluster, RunContext(options, timeline, history)))
+    filters = [MountPoint(tenant).topic(APPLICATIONS_FILTER) for tenant in run.tenants] or [
+        APPLICATIONS_FILTER
+    ]
+    create_topics(
+        KAFKA, [entity_topic(cluster.topics, filter, scenario.layout.partitions) for filter in filters]
+    )
+    contexts = [
+        RunContext(options, tenants.TenantTimeline(timeline, tenant), own, tenant=tenant)
+        for tenant, own in run.tenants.items()
+    ]
+    asyncio.run(_drive(scenario, cluster, run, contexts or [RunContext(options, timeline, history)]))
     run.violations += [Violation(RECOVERY, "exit", crash) for crash in cluster.crashes]
-    for guarantee, row in judge(history).rows.items():
-        run.checked[guarantee.value] = row.checked.total()
-        run.violations += [Violation(guarantee.value, case.kind, case.violation) for case in row.violations]
+    verdicts = {tenant: judge(own) for tenant, own in run.tenants.items()}
+    verdicts[""] = tenants.judge_drops(history, run.tenants) if run.tenants else judge(history)
+    for tenant, verdict in verdicts.items():
+        for guarantee, row in verdict.rows.items():
+            run.checked[guarantee.value] = run.checked.get(guarantee.value, 0) + row.checked.total()
+            run.violations += [
+                Violation(guarantee.value, case.kind, case.violation, tenant) for case in row.violations
+            ]
     run.violations += [Violation(RECOVERY, "run", problem) for problem in timeline.violations]
     return run
 
 
-async def _drive(scenario, cluster, context):
-    clients = [any_client_of(context, plan) for plan in scenario.plans]
-    stage = Stage(context, cluster, clients)
+async def _drive(scenario, cluster, run, contexts):
+    """The first context also has the faults and the bystanders."""
+
+    def workload_of(own):
+        clients = [any_client_of(own, plan) for plan in scenario.plans]
+        return (
+            tenants.TenantWorkload(own, clients, run.history, run.tenants)
+            if own.tenant
+            else Workload(own, clients)
+        )
+
+    context, workloads = contexts[0], list(map(workload_of, contexts))
+    stage = Stage(contexts, cluster, [client for workload in workloads for client in workload.clients])
 
     async def inject_faults():
         async with context.expecting("the coordinators to load their logs"):
-            await until(cluster.has_started)
+            await until(
+                lambda: cluster.has_started() and all(own.history.began_at < NEVER for own in contexts)
+            )
         for name in scenario.faults:
             await asyncio.sleep(stage.random.uniform(*_BETWEEN_FAULTS))
             await FAULTS[name].inject(stage)
@@ -177,14 +215,22 @@ async def _drive(scenario, cluster, context):
 
     async with asyncio.TaskGroup() as group:
         beside = [BACKGROUND[name](stage, context.options.random(name)) for name in scenario.background]
-        tasks = [group.create_task(work) for work in (*beside, _count_drops(context, cluster))]
+        tasks = [
+            group.create_task(work)
+            for work in (*beside, _count_drops(context.timeline, run.history, cluster))
+        ]
         bystanders = group.create_task(Bystanders(context, pause=1.5).run())
-        await Workload(context, clients).run(inject_faults)
+        others = [group.create_task(other.run(context.draining.wait)) for other in workloads[1:]]
+        await workloads[0].run(inject_faults)
+        for other in others:
+            if context.draining.is_set():
+                await other
+            other.cancel()
         for task in tasks if context.draining.is_set() else (*tasks, bystanders):
             task.cancel()
 
 
-async def _count_drops(context, cluster):
+async def _count_drops(timeline, history, cluster):
     """From the store and the nodes' reports, as status does."""
     totals, stored, position = Totals(), store.inspect(), 0
     reports = broker.partition(cluster.topics.states, 0)
@@ -193,7 +239,5 @@ async def _count_drops(context, cluster):
         for entry in entries:
             with suppress(RecordError):  # The topic also has keys of other kinds.
                 totals.add(state_record.decode(entry.key, entry.value))
-        context.history.drops.append(
-            DropCounts(context.timeline.now(), stored.counts().dropped, totals.by_name())
-        )
+        history.drops.append(DropCounts(timeline.now(), stored.counts().dropped, totals.by_name()))
         await asyncio.sleep(_COUNTING)

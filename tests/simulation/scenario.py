@@ -16,12 +16,14 @@ from tests.simulation.cluster import Layout
 from tests.simulation.faults import BACKGROUND, FAULTS
 from tests.simulation.features import APPLICATION, FEATURES, will_watcher, witness
 from tests.simulation.kafka.broker import Speed
+from tests.simulation.tenants import TENANTS
 
 _NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 2, 2), (3, 0, 0))
 """Gateways, edges and coordinators."""
 _STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "hash_clientid", "local")
 _ROLLOVERS = (2.0, 6.0, 60.0)
 _GROWING_SHARE = 0.1
+_TENANTS_SHARE = 0.1
 _OFFLINE_SHARE = 0.5
 """Of the seeds with a spool."""
 _QUEUED_BYTES = 120
@@ -41,6 +43,8 @@ class Scenario:
     limits: Limits
     tiny: dict[str, int]
     speed: Speed
+    tenants: tuple[str, ...] = ()
+    """Each of them has a client for every plan."""
 
     @property
     def spooling_edge(self):
@@ -54,7 +58,7 @@ class Scenario:
         layout, speed = self.layout, self.speed
         return "\n".join(
             (
-                f"Features: {', '.join(self.features)}",
+                f"Features: {', '.join(self.features)}{' for two tenants' if self.tenants else ''}",
                 f"Faults: {', '.join((*self.faults, *self.background, *limits.traits_of(self.tiny))) or 'none'}",
                 f"Cluster: {layout.gateways} gateways, {layout.edges} edges, {layout.coordinators} coordinators,"
                 f" {layout.partitions} partitions; Kafka's latency is {speed.latency * 1_000:g} ms",
@@ -88,7 +92,10 @@ def scenario_of(seed):
     tiny, speed = limits.choose(random("tiny")), _speed(random("speed"))
     if "full_headers" in limits.traits_of(tiny):  # Publishes then wait for the next rollover.
         layout.rollover_seconds = min(_ROLLOVERS)
-    return Scenario(seed, features, faults, background, [*plans, witness()], layout, queues, tiny, speed)
+    tenants = TENANTS if random("tenants").random() < _TENANTS_SHARE else ()
+    return Scenario(
+        seed, features, faults, background, [*plans, witness()], layout, queues, tiny, speed, tenants
+    )
 
 
 def _some(names, count, random):

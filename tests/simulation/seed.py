@@ -98,7 +98,10 @@ def _serve(writing, seed, log_file, around):
 
 def _summarize(scenario, run, result):
     result.digest, result.checked, result.simulated_seconds = run.digest, run.checked, run.events[-1][0]
-    faults = {violation: known_fault_of(scenario, run, violation) for violation in run.violations}
+    faults = {
+        violation: known_fault_of(scenario, run.seen_by(violation.tenant), violation)
+        for violation in run.violations
+    }
     new = [violation for violation, fault in faults.items() if fault is None]
     result.known_faults = list(dict.fromkeys(filter(None, faults.values())))
     result.is_new_failure = bool(new)

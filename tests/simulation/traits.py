@@ -45,6 +45,7 @@ def traits_of(scenario):
         "rare_rollovers": layout.rollover_seconds >= 10,
         "small_window": limits.in_flight < _SMALL and _WINDOW in scenario.tiny,
         "spreading_shares": layout.settings["share_strategy"] in ("round_robin", "random"),
+        "tenants": bool(scenario.tenants),
         "no_faults": not scenario.faults,
         "small_pages": _PAGE in scenario.tiny,
         "several_faults": len(scenario.faults) > 1,

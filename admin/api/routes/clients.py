@@ -10,7 +10,7 @@ from fastapi import APIRouter, Query
 from admin.api.caller import Clients, Operator, Viewer
 from admin.api.clients_models import ActivityModel, ClientDetailsModel, ClientModel
 from admin.api.dependencies import NeedsCluster
-from admin.api.paging import Limit, Offset, Page, SearchOrPattern
+from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
 from admin.clients.errors import NotFoundError
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.sessions import ClientQuery
@@ -30,6 +30,7 @@ Sort = Literal[
 def list_clients(
     _: Viewer,
     clients: Clients,
+    tenant: Tenant,
     search: SearchOrPattern = "",
     connected: bool | None = None,
     client_type: Literal["DEVICE", "APPLICATION"] | None = None,
@@ -40,7 +41,7 @@ def list_clients(
     limit: Limit = 100,
 ) -> Page[ClientModel]:
     """List clients that have a session, connected or not."""
-    query = ClientQuery(search, connected, client_type, node, sort, descending)
+    query = ClientQuery(search, connected, client_type, node, sort, descending, tenant)
     with clients.view.reading() as view:
         total, found = view.sessions.find(query, offset, limit)
         counts = [view.subscriptions.count(client_id) for client_id, _session in found]

@@ -17,7 +17,7 @@ from admin.api.credentials_models import (
     LimitsModel,
     RulesModel,
 )
-from admin.api.paging import Limit, Offset, Page, Search, page
+from admin.api.paging import Limit, Offset, Page, Search, Tenant, page
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from identity.errors import InvalidError
@@ -64,10 +64,17 @@ class AuthorizationAnswer(BaseModel):
 
 @router.get("/credentials")
 def list_credentials(
-    _: Viewer, services: AppServices, search: Search = "", offset: Offset = 0, limit: Limit = 100
+    _: Viewer,
+    services: AppServices,
+    tenant: Tenant,
+    search: Search = "",
+    offset: Offset = 0,
+    limit: Limit = 100,
 ) -> Page[CredentialsModel]:
     """List credentials, by name."""
     listed = [CredentialsModel.of(one) for one in services.credentials.list()]
+    if tenant is not None:
+        listed = [credentials for credentials in listed if credentials.mount_point == tenant.name]
     return page([one for one in listed if one.contains(search)] if search else listed, offset, limit)
 
 

@@ -8,7 +8,7 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 
 from admin.api.caller import Clients, Operator, Viewer
-from admin.api.paging import Limit, Offset, Page, SearchOrPattern
+from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
 from admin.clients.delayed import DelayedMessage
 
 router = APIRouter(prefix="/delayed", tags=["delayed messages"])
@@ -16,11 +16,16 @@ router = APIRouter(prefix="/delayed", tags=["delayed messages"])
 
 @router.get("")
 def list_delayed(
-    _: Viewer, clients: Clients, search: SearchOrPattern = "", offset: Offset = 0, limit: Limit = 100
+    _: Viewer,
+    clients: Clients,
+    tenant: Tenant,
+    search: SearchOrPattern = "",
+    offset: Offset = 0,
+    limit: Limit = 100,
 ) -> Page[DelayedMessage]:
     """List the messages that wait to be published, soonest first."""
     with clients.view.reading() as view:
-        total, found = view.delayed.find(search, offset, limit)
+        total, found = view.delayed.find(search, offset, limit, tenant)
     return Page(total=total, items=found)
 
 

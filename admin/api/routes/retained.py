@@ -9,7 +9,7 @@ from fastapi import APIRouter, Query
 
 from admin.api.caller import Clients, Operator, Viewer
 from admin.api.messages_models import RetainedDetailsModel, RetainedModel
-from admin.api.paging import Limit, Offset, Page, SearchOrPattern
+from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
 from admin.clients.errors import NotFoundError, RejectedError
 from admin.clients.retained import RetainedQuery
 from sluicemq.formats.errors import TopicError
@@ -24,6 +24,7 @@ Topic = Annotated[str, Query(min_length=1, description="The exact topic name.")]
 def list_retained(
     _: Viewer,
     clients: Clients,
+    tenant: Tenant,
     search: SearchOrPattern = "",
     filter: Annotated[str | None, Query(description="MQTT topic filter, such as `a/+/#`.")] = None,
     sort: Literal["topic", "size", "published_at_ms"] = "topic",
@@ -38,7 +39,7 @@ def list_retained(
         check_plain_filter(filter)
     with clients.view.reading() as view:
         total, found = view.retained.find(
-            RetainedQuery(search, filter, sort, descending, system), offset, limit
+            RetainedQuery(search, filter, sort, descending, system, tenant), offset, limit
         )
     previews = clients.payloads.previews([message.place for message in found]) if preview else {}
     return Page(

@@ -10,9 +10,8 @@ from pydantic import BaseModel, Field, SecretStr
 
 from admin.api.attempts import address_of
 from admin.api.auditing import UNKNOWN_USER, record
-from admin.api.caller import COOKIE, AppServices, Viewer, csrf_token
+from admin.api.caller import COOKIE, AppServices, Caller, Viewer, csrf_token
 from admin.api.problems import ProblemError
-from identity.logins import Login
 from identity.roles import UserRole
 
 LOGIN_SECONDS = 8 * 3_600
@@ -37,6 +36,8 @@ class SessionModel(BaseModel):
     """Send it as `X-CSRF-Token` with every modifying request."""
     expires_at_ms: int
     """Unix time."""
+    is_single_sign_on: bool = False
+    """If so, the proxy keeps the login and the password."""
 
 
 class FirstRun(BaseModel):
@@ -70,13 +71,13 @@ def log_in(given: LoginRequest, request: Request, response: Response, services: 
     if login is None:  # the user was removed concurrently
         raise ProblemError(HTTPStatus.UNAUTHORIZED, _rejection(services))
     record(request, user.name, "login", "Logged in", {})
-    return _session(login, token)
+    return _session(Caller(login, token))
 
 
 @router.get("")
 def show(caller: Viewer) -> SessionModel:
     """Show the current user and the CSRF token."""
-    return _session(caller.login, caller.token)
+    return _session(caller)
 
 
 @router.get("/first-run")
@@ -98,7 +99,11 @@ def _rejection(services: AppServices) -> str:
     return "name or password is wrong"
 
 
-def _session(login: Login, token: str) -> SessionModel:
+def _session(caller: Caller) -> SessionModel:
     return SessionModel(
-        user=login.user, role=login.role, csrf_token=csrf_token(token), expires_at_ms=login.expires_at_ms
+        user=caller.user,
+        role=caller.login.role,
+        csrf_token=csrf_token(caller.token),
+        expires_at_ms=caller.login.expires_at_ms,
+        is_single_sign_on=caller.is_single_sign_on,
     )

@@ -9,7 +9,7 @@ from fastapi import APIRouter, Query
 
 from admin.api.caller import Clients, Operator, Viewer
 from admin.api.clients_models import GivenSubscription, SubscriptionModel
-from admin.api.paging import Limit, Offset, Page, SearchOrPattern, page
+from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant, page
 from admin.api.routes.clients import ClientId
 from admin.clients.errors import NotFoundError, RejectedError
 from admin.clients.subscriptions import ShareGroup, SubscriptionQuery
@@ -25,6 +25,7 @@ Filter = Annotated[str, Query(min_length=1, description="The filter as subscribe
 def list_subscriptions(
     _: Viewer,
     clients: Clients,
+    tenant: Tenant,
     search: SearchOrPattern = "",
     client_id: str | None = None,
     filter: Annotated[str | None, Query(description="Exactly this filter, as subscribed.")] = None,
@@ -43,7 +44,7 @@ def list_subscriptions(
         except TopicError as error:
             raise RejectedError(str(error)) from None
     wanted = None if filter is None else canonical_filter(filter)
-    query = SubscriptionQuery(search, wanted, topic, share_group, node, sort, descending, client_id)
+    query = SubscriptionQuery(search, wanted, topic, share_group, node, sort, descending, client_id, tenant)
     with clients.view.reading() as view:
         total, found = view.subscriptions.find(query, offset, limit)
     return Page(total=total, items=[SubscriptionModel.of(one) for one in found])
@@ -51,11 +52,19 @@ def list_subscriptions(
 
 @router.get("/share-groups")
 def list_share_groups(
-    _: Viewer, clients: Clients, search: SearchOrPattern = "", offset: Offset = 0, limit: Limit = 100
+    _: Viewer,
+    clients: Clients,
+    tenant: Tenant,
+    search: SearchOrPattern = "",
+    offset: Offset = 0,
+    limit: Limit = 100,
 ) -> Page[ShareGroup]:
     """List the shared subscriptions that have members, of any client type."""
     with clients.view.reading() as view:
-        return page(view.subscriptions.share_groups(search), offset, limit)
+        groups = view.subscriptions.share_groups(search)
+    if tenant is not None:
+        groups = [group for group in groups if tenant.own_topic(group.filter)]
+    return page(groups, offset, limit)
 
 
 @router.get("/client/subscriptions")

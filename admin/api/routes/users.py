@@ -124,6 +124,10 @@ def change_own_password(
     given: PasswordChange, request: Request, caller: Viewer, services: AppServices
 ) -> None:
     """Change your own password and log out everywhere."""
+    if caller.is_single_sign_on:
+        raise ProblemError(
+            HTTPStatus.FORBIDDEN, "your password is kept by your sign-on provider: change it there"
+        )
     if caller.login.name is not None:
         raise ProblemError(HTTPStatus.FORBIDDEN, "a token cannot change its user's password: log in")
     address = address_of(request)
@@ -144,6 +148,8 @@ def list_tokens(caller: Viewer, services: AppServices) -> list[TokenModel]:
 @router.post("/tokens", status_code=HTTPStatus.CREATED)
 def make_token(given: NewToken, caller: Viewer, services: AppServices) -> MadeToken:
     """Create an API token with your role. It is shown only once."""
+    if caller.is_single_sign_on:  # it would outlive the user's removal at the provider
+        raise ProblemError(HTTPStatus.FORBIDDEN, "only a stored user can have tokens: log in with a password")
     if caller.login.name is not None:
         raise ProblemError(HTTPStatus.FORBIDDEN, "a token cannot create tokens: log in with a password")
     return MadeToken(

@@ -8,6 +8,7 @@ NAMES = (
     "overview", "history", "clients", "client", "subscriptions", "shared", "retained", "mqtt_client", "publish",
     "route_test", "credentials", "providers", "authorization", "blocked", "nodes", "router", "kafka", "users",
     "tokens", "delayed", "stored_messages", "trace", "audit", "integrations", "dead_letters", "topics", "hooks",
+    "tenants",
 )  # fmt: skip
 
 

@@ -77,6 +77,7 @@ async def clients(view: View) -> None:
         actions,
         empty="No client has a session.",
         search="Search by client ID or user name",
+        by_tenant=True,
     )
     with listing.tools:
         connected = choice_field("State", {"": "All", "true": "Connected", "false": "Not connected"}, "")

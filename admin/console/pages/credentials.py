@@ -94,7 +94,7 @@ async def credentials(view: View) -> None:
             Column("Name", lambda row: Cell(row["name"], note="; ".join(row["warnings"]) or None)),
             Column("Kind", lambda row: _KINDS[row["kind"]]),
             Column("Identified by", _recognised),
-            Column("Type", lambda row: row["client_type"].capitalize()),
+            Column("Type", _type),
             Column("May publish to", lambda row: rules_cell(row["rules"]["publish"])),
             Column("May subscribe to", lambda row: rules_cell(row["rules"]["subscribe"])),
             Column("State", _state),
@@ -102,8 +102,13 @@ async def credentials(view: View) -> None:
         actions if view.may_change else (),
         empty="There are no credentials yet.",
         search="Search by name, client ID or user name",
+        by_tenant=True,
     )
     await listing.refresh()
+
+
+def _type(row: Row) -> Cell:
+    return Cell(row["client_type"].capitalize(), note=row["mount_point"] and f"under {row['mount_point']}/")
 
 
 def _state(row: Row) -> Cell:
@@ -119,5 +124,7 @@ def _recognised(row: Row) -> Cell:
         by.append(f"user name {row['username']}")
     if row["common_name"]:
         by.append(f"common name {row['common_name']}" + (" (pattern)" if row["is_pattern"] else ""))
+    if row["client_id_prefix"]:
+        by.append(f"client IDs that begin with {row['client_id_prefix']}")
     note = None if row["kind"] != "basic" or row["has_password"] else "without a password"
     return Cell(", ".join(by), note=note)

@@ -61,6 +61,13 @@ class CredentialsForm:
             self._kind.disable()
         self._basic(row)
         self._certificate(row)
+        with ui.element("div").classes("split"):
+            self._mount_point = text_field(
+                "Mount point", row.get("mount_point") or "", hint="Its tenant. Empty: it sees all"
+            )
+            self._prefix = text_field(
+                "Required ID prefix", row.get("client_id_prefix") or "", hint="Empty: any"
+            )
         self._rules = {
             "publish": _RuleField("May publish to", row["rules"]["publish"]),
             "subscribe": _RuleField("May subscribe to", row["rules"]["subscribe"], can_withhold=True),
@@ -107,6 +114,8 @@ class CredentialsForm:
             "kind": self._kind.value,
             "client_type": self._type.value,
             "rules": {action: rule.given() for action, rule in self._rules.items()},
+            "mount_point": typed(self._mount_point.value),
+            "client_id_prefix": typed(self._prefix.value),
         }
         password = typed(self._password.value)
         match self._kind.value:

@@ -49,6 +49,7 @@ async def delayed(view: View) -> None:
         (Action("Cancel", cancel, danger=True),) if view.may_change else (),
         empty="No delayed messages.",
         search="Search by topic",
+        by_tenant=True,
     )
     await listing.refresh()
     ui.timer(REFRESH_SECONDS, listing.refresh, immediate=False)

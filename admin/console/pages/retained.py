@@ -64,6 +64,7 @@ async def retained(view: View) -> None:
         (Action("Read", read), *((Action("Delete", delete, danger=True),) if view.may_change else ())),
         empty="No retained messages.",
         search="Search by topic",
+        by_tenant=True,
     )
     with listing.tools:
         matching = text_field("Topic filter", mono=True)

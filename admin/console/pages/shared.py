@@ -41,6 +41,7 @@ async def shared_subscriptions(view: View) -> None:
         ),
         empty="No client has a shared subscription.",
         search="Search by group or filter",
+        by_tenant=True,
     )
     heading(2, "Kafka topics for applications")
 

@@ -39,6 +39,7 @@ async def subscriptions(view: View) -> None:
         ),
         empty="No subscriptions.",
         search="Search by filter or client ID",
+        by_tenant=True,
     )
     with listing.tools:
         topic = text_field("Matching topic", view.query.get("topic", ""))

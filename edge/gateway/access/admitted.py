@@ -52,11 +52,13 @@ class Admitted:
     def change(self, connection: Connection, identity: Identity) -> None:
         """Apply new permissions, dropping the will and the subscriptions that they deny."""
         self.add(connection, identity)
-        permissions = connection.permissions
+        permissions, mount, will = connection.permissions, connection.mount, connection.will
         if permissions is None:
             return
-        if connection.will is not None and permissions.publish(connection.will.topic) is None:
-            connection.will = None
+        if will is not None:
+            own_topic = will.topic if mount is None else mount.own_topic(will.topic)
+            if own_topic is None or permissions.publish(own_topic) is None:
+                connection.will = None
         self._drop_denied(connection)
 
     def remove(self, connection: Connection) -> None:

@@ -1,7 +1,7 @@
 """Checks each CONNECT against the block list and the providers.
 
 A bounded number of authentications run concurrently. Among those of one client id, the last CONNECT wins: an earlier
-one that finishes later is rejected as taken over.
+one that finishes later is rejected as taken over, unless it turns out to be of another tenant.
 """
 
 from __future__ import annotations
@@ -10,12 +10,13 @@ import asyncio
 import logging
 import uuid
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
 from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.enhanced_authentication import EnhancedAuthentication
-from edge.gateway.access.identities import identity_of, reason_of
+from edge.gateway.access.identities import Identity, identity_of, reason_of
 from edge.gateway.access.rejected_clients import RejectedClients
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import ConnectReceived
@@ -27,7 +28,10 @@ from identity.attempt import ConnectAttempt
 from identity.block_list import BlockList
 from identity.chain import OPEN, Chain
 from identity.conversation import Proven
+from identity.errors import InvalidError
+from identity.mount_points import MountPoints
 from identity.waiting import OUTSIDE_WAITS
+from sluicemq.formats.mount_points import MountPoint
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
@@ -65,11 +69,14 @@ class Authenticator:
         self._closing: set[asyncio.Task[None]] = set()
         self.blocked = BlockList(())
         """The current block list."""
+        self.mount_points = MountPoints()
+        """Those of the stored credentials."""
         self.revision = 0
         """Counts database changes, so that an authentication can detect that its result may be stale."""
         self._pending: dict[Connection, asyncio.Task[None]] = {}
         self._arrivals: dict[str, list[Connection]] = {}
-        self._overtaken: set[Connection] = set()
+        self._overtaken: dict[Connection, set[str]] = {}
+        """For a pending connection, the mount points under which a later one with its client id was accepted."""
         self._is_closed = False
         self.enhanced = EnhancedAuthentication(entry.chain, entry.admitted, entry.timeout)
 
@@ -101,7 +108,7 @@ class Authenticator:
         self._arrivals.setdefault(connection.client_id, []).append(connection)
         task = asyncio.get_running_loop().create_task(self._authenticate(connection, event, attempt))
         self._pending[connection] = task
-        task.add_done_callback(lambda _: self._finished(connection))
+        task.add_done_callback(partial(self._finished, connection, attempt.client_id))
 
     def ended(self, connection: Connection) -> None:
         """Cancel a closed connection's authentication."""
@@ -149,7 +156,7 @@ class Authenticator:
             has_method = event.packet.properties.authentication_method is not None
             self._reject(connection, attempt, reason_of(answer, attempt, has_method), answer.reason)
             return
-        if connection in self._overtaken:
+        if answer.mount_point in self._overtaken.get(connection, ()):
             connection.reject(ReasonCode.SESSION_TAKEN_OVER)
             return
         self._accept(connection, event, attempt, answer, is_stale=revision != self.revision)
@@ -189,11 +196,17 @@ class Authenticator:
         is_stale: bool,
     ) -> None:
         identity = identity_of(attempt, success)
-        if not self._entry.admitted.limits.has_room(identity):
-            why = f"{success.who}: the limit on connections ({success.limits.connections}) is reached"
-            self._reject(connection, attempt, ReasonCode.QUOTA_EXCEEDED, why)
+        if (rejection := self._rejection(identity, success)) is not None:
+            reason, why = rejection
+            self._reject(connection, attempt, reason, f"{success.who}: {why}")
             return
-        self._overtake(connection)
+        if identity.mount_point:
+            connection.mount_at(MountPoint(identity.mount_point))
+            if (tracer := connection.tracer) is not None:  # only now can a trace of its id know it
+                tracer.connect(replace(event.packet, client_id=connection.client_id), connection.host)
+            if self._is_blocked(connection, replace(attempt, client_id=connection.client_id)):
+                return
+        self._overtake(connection, identity)
         if event.packet.properties.authentication_method is not None:
             identity.conversed = attempt
         connection.client_type = ClientType(success.client_type).value
@@ -205,19 +218,42 @@ class Authenticator:
         if is_stale:
             self._entry.admitted.needs_recheck = True
 
-    def _overtake(self, connection: Connection) -> None:
-        for earlier in self._arrivals.get(connection.client_id, ()):
+    def _rejection(self, identity: Identity, success: Success) -> tuple[ReasonCode, str] | None:
+        """Why a client that has proved its credentials cannot connect."""
+        if success.client_id_prefix and identity.lacks_prefix(success.client_id_prefix):
+            why = f"the client id must begin with {success.client_id_prefix!r}"
+            return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID, why
+        if identity.mount_point and (why := self.mount_point_conflict(identity)):
+            return ReasonCode.NOT_AUTHORIZED, why
+        if not self._entry.admitted.limits.has_room(identity):
+            return (
+                ReasonCode.QUOTA_EXCEEDED,
+                f"the limit on connections ({success.limits.connections}) is reached",
+            )
+        return None
+
+    def mount_point_conflict(self, identity: Identity) -> str:
+        """Why the mount point of a token or a service is refused; empty if it is not. The database checks its own."""
+        if identity.mount_point and identity.credentials_id is None:
+            try:
+                self.mount_points.check_stated(identity.mount_point)
+            except InvalidError as error:
+                return str(error)
+        return ""
+
+    def _overtake(self, connection: Connection, identity: Identity) -> None:
+        for earlier in self._arrivals.get(identity.client_id, ()):
             if earlier is connection:
                 return
-            self._overtaken.add(earlier)
+            self._overtaken.setdefault(earlier, set()).add(identity.mount_point)
 
-    def _finished(self, connection: Connection) -> None:
-        task = self._pending.pop(connection)
-        self._overtaken.discard(connection)
-        arrivals = self._arrivals[connection.client_id]
+    def _finished(self, connection: Connection, own_id: str, task: asyncio.Task[None]) -> None:
+        del self._pending[connection]
+        self._overtaken.pop(connection, None)
+        arrivals = self._arrivals[own_id]
         arrivals.remove(connection)
         if not arrivals:
-            del self._arrivals[connection.client_id]
+            del self._arrivals[own_id]
         if not task.cancelled() and (error := task.exception()) is not None:
             connection.reject(ReasonCode.UNSPECIFIED_ERROR)
             log.error("Authentication failed unexpectedly", exc_info=error)

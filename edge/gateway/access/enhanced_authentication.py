@@ -104,6 +104,8 @@ class EnhancedAuthentication:
         if isinstance(answer, Failure):
             is_over = ReasonCode.SERVER_BUSY if answer.is_temporary else ReasonCode.NOT_AUTHORIZED
             self._admitted.end(connection, is_over)  # [MQTT-4.12.1-2]
+        elif answer.success.mount_point != identity.mount_point:
+            self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)  # its session is the old tenant's
         elif connection.core.state is State.CONNECTED:
             renewed = identity_of(attempt, answer.success)
             renewed.conversed = attempt

@@ -9,6 +9,7 @@ from identity.answers import Failure, Rules, Success
 from identity.attempt import ConnectAttempt
 from identity.limits import NO_LIMITS, Limits
 from identity.rules import Permissions
+from sluicemq.formats.mount_points import MountPoint
 
 
 @dataclass(slots=True)
@@ -16,6 +17,7 @@ class Identity:
     """Kept while the connection lasts; a change of its credentials changes `rules` and `limits`."""
 
     client_id: str
+    """Without its mount point."""
     username: str | None
     """The user name of CONNECT."""
     address: str
@@ -30,6 +32,19 @@ class Identity:
     conversed: ConnectAttempt | None = field(default=None, repr=False)
     """Its CONNECT, kept for re-authentication if it named a method."""
     limits: Limits = NO_LIMITS
+    mount_point: str = ""
+    is_id_assigned: bool = False
+
+    @property
+    def client_ids(self) -> tuple[str, ...]:
+        """Its own id, and under a mount point also the cluster's. A block may name either."""
+        if not self.mount_point:
+            return (self.client_id,)
+        return self.client_id, MountPoint(self.mount_point).client_id(self.client_id)
+
+    def lacks_prefix(self, prefix: str) -> bool:
+        """Whether credentials with this client id prefix reject it. An assigned id cannot be another client's."""
+        return not self.is_id_assigned and not self.client_id.startswith(prefix)
 
     @property
     def permissions(self) -> Permissions | None:
@@ -51,6 +66,8 @@ def identity_of(attempt: ConnectAttempt, success: Success) -> Identity:
         success.credentials_id,
         success.expires_at,
         limits=success.limits,
+        mount_point=success.mount_point,
+        is_id_assigned=attempt.is_id_assigned,
     )
 
 

@@ -25,6 +25,7 @@ from identity.block_list import Block, BlockList
 from identity.credentials import Credentials
 from identity.database import Group
 from identity.errors import IdentityError
+from identity.mount_points import MountPoints
 
 log = logging.getLogger(__name__)
 
@@ -45,6 +46,10 @@ class CredentialsById(Protocol):
 
     def by_ids(self, ids: Iterable[int]) -> dict[int, Credentials]:
         """The credentials with these ids that still exist."""
+        ...
+
+    def mount_points(self) -> list[str]:
+        """Those that any credentials have."""
         ...
 
 
@@ -80,6 +85,8 @@ class _Found:
     """The connections that the new list blocks."""
     rebuilt: Rebuilt | None = None
     """None if unchanged."""
+    mount_points: MountPoints | None = None
+    """None if the credentials are unchanged."""
 
 
 class IdentityWatcher:
@@ -153,17 +160,18 @@ class IdentityWatcher:
     ) -> _Found:
         # Runs in a thread. Revisions come first, so that the data is at least as new as they are.
         revisions = self._sources.revisions.revisions()
-        credentials = blocked = None
+        credentials = blocked = mount_points = None
         ended: set[Connection] = set()
         if revisions[Group.CREDENTIALS] != known.get(Group.CREDENTIALS):
             credentials = self._sources.credentials.by_ids(ids)
+            mount_points = MountPoints(self._sources.credentials.mount_points())
         if revisions[Group.BLOCKED] != known.get(Group.BLOCKED):
             blocked = BlockList(self._sources.blocks.list())
             ended = {connection for connection, who in present if _is_blocked(blocked, who)}
         chains, rebuilt = self._sources.chains, None
         if chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
             rebuilt = chains.rebuild()
-        return _Found(revisions, credentials, blocked, ended, rebuilt)
+        return _Found(revisions, credentials, blocked, ended, rebuilt, mount_points)
 
     def _take(self, found: _Found, asked: set[int], seen: set[Connection]) -> None:
         if self._known != found.revisions:
@@ -180,6 +188,8 @@ class IdentityWatcher:
                     connection not in seen and _is_blocked(found.blocked, identity)  # accepted meanwhile
                 ):
                     self._admitted.end(connection, ReasonCode.ADMINISTRATIVE_ACTION)
+        if found.mount_points is not None:
+            self._authenticator.mount_points = found.mount_points
         if found.credentials is not None:
             for connection, identity in self._admitted:
                 self._refresh(connection, identity, found.credentials, asked)
@@ -194,12 +204,18 @@ class IdentityWatcher:
     def _refresh(
         self, connection: Connection, identity: Identity, found: Mapping[int, Credentials], asked: set[int]
     ) -> None:
+        if self._authenticator.mount_point_conflict(identity):
+            self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
         id = identity.credentials_id
         if id is None or self._admitted.get(connection) is None:
             return
         if id not in asked:  # accepted meanwhile
             self._admitted.needs_recheck = True
         elif id not in found or not found[id].is_enabled:
+            self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
+        elif found[id].mount_point != identity.mount_point:  # it reconnects, to a session of its new tenant
+            self._admitted.end(connection, ReasonCode.ADMINISTRATIVE_ACTION)
+        elif identity.lacks_prefix(found[id].client_id_prefix):
             self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
         elif found[id].rules != identity.rules:
             self._admitted.change(
@@ -211,4 +227,4 @@ class IdentityWatcher:
 
 def _is_blocked(blocked: BlockList, who: Identity) -> bool:
     now_ms = epoch_ms()
-    return blocked.find(who.client_id, who.username, who.address, now_ms) is not None
+    return any(blocked.find(client_id, who.username, who.address, now_ms) for client_id in who.client_ids)

@@ -10,6 +10,7 @@ from contracts.will_record import Will
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
 from sluicemq.formats.headers import Headers
+from sluicemq.formats.mount_points import MountPoint, split_client_id
 
 if TYPE_CHECKING:
     from edge.gateway.connections.held_messages import HeldMessages
@@ -61,11 +62,13 @@ class ClientState:
         "keep_alive",
         "last_sent",
         "max_subscriptions",
+        "mount",
         "move",
         "outflow",
         "own_rate",
         "permissions",
         "settled",
+        "tenant_rate",
         "total_rate",
         "unconfirmed",
         "user_name",
@@ -77,6 +80,9 @@ class ClientState:
         self.id = ""
         """The connection id; empty until it requests a session."""
         self.client_id = ""
+        """By which the cluster knows it; see `own_id`."""
+        self.mount: MountPoint | None = None
+        """Its tenant, once it is authenticated."""
         self.connect_sent_at = 0.0
         """When its CONNECT reached this node, by `time.monotonic`; it may have waited since."""
         self.headers: Headers = []
@@ -105,6 +111,8 @@ class ClientState:
         """The limit of its credentials, which replaces the node's."""
         self.client_rate: RateLimit | None = None
         """The node's limit on each client's publishes."""
+        self.tenant_rate: RateLimit | None = None
+        """The limit that its tenant's clients on this node share."""
         self.total_rate: RateLimit | None = None
         """The limit that all clients of the node share."""
         self.outflow: DeliveryLimit | None = None
@@ -134,6 +142,12 @@ class ClientState:
         self.wants_more: Callable[[], None] | None = None
         """Called when the in-flight window or the write buffer may have room again."""
 
+    @property
+    def own_id(self) -> str:
+        """The client id by which it knows itself, without its mount point."""
+        return self.client_id if self.mount is None else split_client_id(self.client_id)[1]
+
     def combine_rates(self) -> None:
         """Update `incoming` after one of its parts has changed."""
-        self.incoming = tuple(filter(None, (self.own_rate or self.client_rate, self.total_rate)))
+        rates = self.own_rate or self.client_rate, self.tenant_rate, self.total_rate
+        self.incoming = tuple(filter(None, rates))

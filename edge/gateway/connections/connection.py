@@ -41,6 +41,7 @@ from edge.mqtt.message import SHARED_BYTES
 from edge.mqtt.ordered_server import OrderedServerConnection
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.formats.mount_points import MountPoint
 
 if TYPE_CHECKING:
     from edge.gateway.tracing.tracer import Tracer
@@ -281,6 +282,12 @@ class Connection(ClientState, asyncio.Protocol):
         if not self._dirty:
             self._dirty = True
             self._outbox.add(self)
+
+    def mount_at(self, mount: MountPoint) -> None:
+        """Make an authenticated client one of a tenant, before it asks for its session."""
+        self.mount = mount
+        self.client_id = mount.client_id(self.client_id)
+        self.core.mount_at(mount)
 
     def waits_outside(self, change: int) -> None:
         """See `identity.waiting`."""

@@ -30,7 +30,7 @@ def report_activity(context: EdgeContext, registry: ConnectionRegistry, wanted: 
 
 
 def _traffic(connection: Connection, topic: str | None) -> Traffic:
-    core, permissions = connection.core, connection.permissions
+    core = connection.core
     return Traffic(
         messages_in=core.messages_in,
         messages_out=core.messages_out,
@@ -44,8 +44,15 @@ def _traffic(connection: Connection, topic: str | None) -> Traffic:
         queued=core.queued,
         oldest=_oldest(connection),
         is_slow=connection.is_slow,
-        is_topic_allowed=topic is None or permissions is None or permissions.may_receive(topic),
+        is_topic_allowed=topic is None or _may_receive(connection, topic),
     )
+
+
+def _may_receive(connection: Connection, topic: str) -> bool:
+    own_topic = topic if connection.mount is None else connection.mount.own_topic(topic)
+    if own_topic is None:
+        return False
+    return connection.permissions is None or connection.permissions.may_receive(own_topic)
 
 
 def _oldest(connection: Connection) -> Unacknowledged | None:

@@ -9,6 +9,7 @@ from contracts.delayed_record import parse_delayed
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.rate import take
 from edge.gateway.publish.ingress import Ingress
+from edge.gateway.publish.rewriting import TOO_LONG, certificate_of, mounted
 from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
@@ -27,8 +28,15 @@ class Admission:
     """Passes a publish to the ingress, or counts and rejects it."""
 
     def __init__(
-        self, ingress: Ingress, counters: Counters, *, may_delay: bool, reserve: DiskReserve | None
+        self,
+        ingress: Ingress,
+        counters: Counters,
+        *,
+        may_delay: bool,
+        reserve: DiskReserve | None,
+        is_sparkplug_aware: bool = False,
     ) -> None:
+        self._is_sparkplug_aware = is_sparkplug_aware
         self._reserve = reserve
         self._may_delay = may_delay
         self._ingress = ingress
@@ -36,7 +44,7 @@ class Admission:
         self._loop = asyncio.get_running_loop()
 
     def publish(self, connection: Connection, packet: Publish) -> None:
-        """Handle a PUBLISH."""
+        """Handle a PUBLISH. Every check applies to the topic as the client has written it."""
         if connection.incoming and not self._is_within_rate(connection, packet):
             return
         if (
@@ -50,15 +58,32 @@ class Admission:
             (self._deny if packet.qos else self._ingress.reject)(
                 connection, packet, ReasonCode.QUOTA_EXCEEDED
             )
-        elif packet.topic[:1] != "$":
+        elif packet.topic[:1] == "$":
+            self._publish_reserved(connection, packet)
+        elif connection.mount is None and not self._is_sparkplug_aware:
             self._ingress.submit(connection, packet)
-        elif not self._may_delay and packet.topic.startswith(DELAYED_PREFIX):
+        else:
+            # The certificate goes first, so that it is not dated after the data that follows the birth.
+            if self._is_sparkplug_aware and (certificate := certificate_of(packet)):
+                self._submit(connection, certificate)
+            self._submit(connection, packet)
+
+    def _publish_reserved(self, connection: Connection, packet: Publish) -> None:
+        if not self._may_delay and packet.topic.startswith(DELAYED_PREFIX):
             self._counters.drop("delayed_refused", connection.client_id)
             self._deny(connection, packet, ReasonCode.TOPIC_NAME_INVALID)
         elif (reason := self._check_reserved(connection, packet.topic)) is not None:
             self._ingress.reject(connection, packet, reason)
         else:
-            self._ingress.submit(connection, packet)
+            self._submit(connection, packet)
+
+    def _submit(self, connection: Connection, packet: Publish) -> None:
+        in_cluster = packet if connection.mount is None else mounted(packet, connection.mount)
+        if in_cluster is None:
+            self._counters.drop("refused_publishes", connection.client_id)
+            self._deny(connection, packet, ReasonCode.TOPIC_NAME_INVALID, TOO_LONG)
+        else:
+            self._ingress.submit(connection, in_cluster)
 
     def _is_permitted(self, connection: Connection, permissions: Permissions, packet: Publish) -> bool:
         if connection.core.state is State.CLOSED:
@@ -66,7 +91,7 @@ class Admission:
         if permissions.publish(packet.topic) is not None:
             return True
         self._counters.drop("unauthorized_publishes", connection.client_id)
-        if is_bridge_state(packet.topic, connection.client_id):  # sent by default: no reason to disconnect
+        if is_bridge_state(packet.topic, connection.own_id):  # sent by default: no reason to disconnect
             self._ingress.reject(connection, packet, ReasonCode.NOT_AUTHORIZED)
         else:
             self._deny(connection, packet, ReasonCode.NOT_AUTHORIZED)
@@ -81,12 +106,12 @@ class Admission:
         self._deny(connection, packet, ReasonCode.QUOTA_EXCEEDED)
         return False
 
-    def _deny(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
+    def _deny(self, connection: Connection, packet: Publish, reason: ReasonCode, why: str = "") -> None:
         if connection.core.version is ProtocolVersion.V5:
-            self._ingress.reject(connection, packet, reason)
+            self._ingress.reject(connection, packet, reason, why)
         else:
             # MQTT 3 has no negative acknowledgement [MQTT-3.3.5-2].
-            self._ingress.note_refusal(connection, packet, reason)
+            self._ingress.note_refusal(connection, packet, reason, why)
             connection.disconnect(reason)
             if connection.permissions is not None:
                 connection.permissions.published.clear()  # or pipelined publishes would skip the check
@@ -99,7 +124,7 @@ class Admission:
                 self._counters.drop("delayed_refused", connection.client_id)
                 return ReasonCode.TOPIC_NAME_INVALID
             return None
-        reason = None if is_bridge_state(topic, connection.client_id) else _forbidden(topic)
+        reason = None if is_bridge_state(topic, connection.own_id) else _forbidden(topic)
         if reason is not None:
             self._counters.drop("forbidden_publishes", connection.client_id)
         return reason

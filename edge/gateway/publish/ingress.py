@@ -81,9 +81,9 @@ class Ingress:
         else:
             self._link.publish(message)
 
-    def reject(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
+    def reject(self, connection: Connection, packet: Publish, reason: ReasonCode, why: str = "") -> None:
         """Discard a publish, and acknowledge it in its turn."""
-        self.note_refusal(connection, packet, reason)
+        self.note_refusal(connection, packet, reason, why)
         if packet.packet_id:
             # Without its content, which no budget covers while it waits behind earlier publishes.
             message = PendingPublish(
@@ -93,11 +93,14 @@ class Ingress:
             connection.unconfirmed.append(message)
             _acknowledge(connection)
 
-    def note_refusal(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
-        """Show a discarded publish in traces and on the client's page."""
-        self._counters.refusals.add(connection.client_id, PUBLISH, packet.topic, code_name(reason))
+    def note_refusal(
+        self, connection: Connection, packet: Publish, reason: ReasonCode, why: str = ""
+    ) -> None:
+        """Show a discarded publish in traces and on the client's page. `why` replaces the reason code's name."""
+        why = why or code_name(reason)
+        self._counters.refusals.add(connection.client_id, PUBLISH, packet.topic, why)
         if (tracer := self._tracing.active) is not None:
-            tracer.rejected(connection, packet, code_name(reason))
+            tracer.rejected(connection, packet, why)
 
     def postpone(self, message: PendingPublish) -> bool:
         """Whether there is room for a publish to wait for the router."""

@@ -70,7 +70,11 @@ class PublishPipeline:
         self.probes = Probes(context.link)
         self.ingress = Ingress(context, tracing, watchdog, offsets.published, self.probes.request)
         self.admission = Admission(
-            self.ingress, context.counters, may_delay=context.config.delayed_available, reserve=reserve
+            self.ingress,
+            context.counters,
+            may_delay=context.config.delayed_available,
+            reserve=reserve,
+            is_sparkplug_aware=context.config.sparkplug_aware,
         )
 
     def probe_answered(self, answer: ProbeAnswer) -> None:

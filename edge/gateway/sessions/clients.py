@@ -176,6 +176,7 @@ class Clients:
         handle.enter(Phase.CONNECTED)
         handle.session_present, handle.packet_ids = answer.session_present, answer.packet_ids
         handle.may_decline = answer.may_decline
+        handle.is_taken_over = answer.is_taken_over
         handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
@@ -301,7 +302,7 @@ class Clients:
         is_shortened = handle.requested_expiry and handle.expiry != handle.requested_expiry
         connection.core.accept(
             handle.session_present,
-            handle.client_id if handle.is_assigned else None,
+            connection.own_id if handle.is_assigned else None,
             session=session,
             is_persistent=handle.is_persistent,
             properties=Properties(

@@ -13,9 +13,11 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.admission import will_rejection
+from edge.gateway.publish.rewriting import TOO_LONG, mounted
 from edge.gateway.sessions.wills import is_oversize, stored_will
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.mount_points import TENANT_ID_PREFIX, is_too_long
 from sluicemq.formats.system_topics import is_bridge_state
 
 log = logging.getLogger(__name__)
@@ -36,8 +38,13 @@ class ConnectPolicy:
         will = _will(connection, packet)
         if (reason := _rejection(connection, packet, will)) is not None:
             return reason
-        # Authentication may have assigned an id already. [MQTT-3.1.3-6]
-        connection.client_id = packet.client_id or connection.client_id or f"auto-{uuid.uuid4().hex}"
+        if will is not None and connection.mount is not None:
+            will = mounted(will, connection.mount)
+            if will is None:
+                connection.core.end_detail = f"its will's topic is {TOO_LONG}"
+                return ReasonCode.TOPIC_NAME_INVALID
+        # Authentication may have assigned or mounted the id already. [MQTT-3.1.3-6]
+        connection.client_id = connection.client_id or packet.client_id or f"auto-{uuid.uuid4().hex}"
         connection.headers = connection_headers(connection.client_id, self._node, packet.version)
         connection.will = None if will is None else stored_will(will, connection.headers)
         if connection.will is not None and is_oversize(connection.will):
@@ -50,7 +57,11 @@ class ConnectPolicy:
         if is_integration := CONNECT_PROPERTY in packet.properties.user_properties:
             proven = proven or APPLICATION
         types = self._types if proven is None else self._types.proven(proven)
-        can_keep = self._context.has_store and types.can_keep(client_id)
+        own_id = packet.client_id or connection.own_id
+        can_keep = self._context.has_store and types.can_keep(own_id)
+        if is_integration and connection.mount is not None:
+            connection.core.end_detail = "an integration cannot have a mount point: give it prefixed filters"
+            return ReasonCode.NOT_AUTHORIZED
         if is_integration and not (can_keep and proven == APPLICATION):
             # As a DEVICE it would lose its queue now, and the oldest messages of each later outage.
             return ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR
@@ -59,14 +70,14 @@ class ConnectPolicy:
         expiry = self._longest.of_connect(packet) if can_keep else 0
         return SessionHandle(
             client_id,
-            types.of(client_id),
+            types.of(own_id),
             clean_start=packet.clean_start,
             is_assigned=not packet.client_id,
             expiry=expiry,
             requested_expiry=packet.properties.session_expiry_interval,
             max_expiry=self._longest.named,
             is_persistent=expiry > 0,
-            warning="" if is_integration else types.warning(client_id, expiry > 0),
+            warning="" if is_integration else types.warning(own_id, expiry > 0),
             is_integration=is_integration,
         )
 
@@ -94,6 +105,12 @@ def _rejection(connection: Connection, packet: Connect, will: Publish | None) ->
     if packet.properties.authentication_method is not None and connection.authentication_data is None:
         return ReasonCode.BAD_AUTHENTICATION_METHOD  # [MQTT-4.12.0-1]
     if is_group(packet.client_id):  # a share group's parked messages are stored under such a key
+        return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID
+    if connection.mount is None and packet.client_id.startswith(TENANT_ID_PREFIX):
+        connection.core.end_detail = f"client ids that begin with {TENANT_ID_PREFIX} are those of tenants"
+        return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID
+    if connection.mount is not None and is_too_long(connection.client_id):
+        connection.core.end_detail = f"its client id is {TOO_LONG}"
         return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID
     if will is None:
         return None

@@ -121,7 +121,10 @@ class NodeSubscriptions:
                 connection.core.confirm_unsubscribe(event.packet.packet_id, reasons)
                 connection.changed()
 
-        self._packets.unsubscribe(connection, event.packet.filters, answer or confirm)
+        filters = event.packet.filters
+        if connection.mount is not None and answer is None:  # an administrator uses the cluster's names
+            filters = tuple(map(connection.mount.filter, filters))
+        self._packets.unsubscribe(connection, filters, answer or confirm)
 
     def drop_unauthorized(self, connection: Connection, done: Done = lambda: None) -> None:
         """End the subscriptions that a client's rules no longer allow, without notifying it."""

@@ -23,6 +23,7 @@ from contracts.session_subscriptions import ended_together
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import Subscription
+from edge.gateway.publish.rewriting import TOO_LONG
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
@@ -35,7 +36,9 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode, code_name
 from edge.mqtt.states import State
-from sluicemq.formats.topics import is_exclusive, parse_exclusive
+from sluicemq.formats.mount_points import MountPoint, is_too_long
+from sluicemq.formats.system_topics import CLIENTS, SYSTEM_PREFIX
+from sluicemq.formats.topics import is_exclusive, parse_exclusive, parse_share
 from telemetry.counters import Counters
 from telemetry.refusals import PER_CLIENT
 
@@ -115,6 +118,8 @@ class PacketHandler:
         """
         highest = connection.core.limits.maximum_qos  # [MQTT-3.2.2-10]
         wanted = [one if one.qos <= highest else replace(one, qos=highest) for one in packet.subscriptions]
+        if (mount := connection.mount) is not None and not by_administrator:
+            wanted = [replace(own, filter=mount.filter(own.filter)) for own in wanted]
         filters = [one.filter for one in wanted]
         identifier = next(iter(packet.properties.subscription_identifiers), None)
         reasons = [one.qos for one in wanted]
@@ -143,7 +148,10 @@ class PacketHandler:
         for part in parts:
             if not part.request.by_administrator:
                 asked = part.request.filters[part.span]
-                denied = {**self._denied.among(asked), **unauthorized(connection, asked)}
+                if connection.mount is None:
+                    denied = {**self._denied.among(asked), **unauthorized(connection, asked)}
+                else:
+                    denied = self._denied_to_tenant(connection, connection.mount, asked)
                 self._counters.unauthorized_subscriptions += len(denied)
                 part.reject(denied)
         if all(self._only_repeats(connection, part) for part in parts):
@@ -171,6 +179,20 @@ class PacketHandler:
             part.reject(dict.fromkeys(groups + claims, ReasonCode.UNSPECIFIED_ERROR))
         self._add_all(connection, parts, done)
         return None
+
+    def _denied_to_tenant(
+        self, connection: Connection, mount: MountPoint, filters: Sequence[str]
+    ) -> dict[str, int]:
+        denied = dict(unauthorized(connection, filters))
+        for filter in filters:
+            own_filter = mount.own_filter(filter) or filter
+            if is_too_long(filter):
+                denied[filter] = ReasonCode.TOPIC_FILTER_INVALID
+            elif _is_of_the_broker(own_filter):
+                denied[filter] = ReasonCode.NOT_AUTHORIZED
+            elif listed := self._denied.among([own_filter]):
+                denied.setdefault(filter, listed[own_filter])
+        return denied
 
     def _only_repeats(self, connection: Connection, part: _Part) -> bool:
         """Most devices subscribe again after each CONNECT, although their session has the filters."""
@@ -323,7 +345,8 @@ class PacketHandler:
         if request.subscriptions and not request.by_administrator:
             refused = [position for position, reason in enumerate(request.reasons) if reason >= FAILURE]
             for position in refused[-PER_CLIENT:]:
-                filter, reason = request.filters[position], code_name(request.reasons[position])
+                filter = request.filters[position]
+                reason = TOO_LONG if is_too_long(filter) else code_name(request.reasons[position])
                 self._counters.refusals.add(connection.client_id, SUBSCRIBE, filter, reason)
 
     @contextmanager
@@ -365,4 +388,16 @@ def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str,
     permissions = connection.permissions
     if permissions is None:
         return {}
-    return {filter: ReasonCode.NOT_AUTHORIZED for filter in filters if not permissions.accepts(filter)}
+    mount, denied = connection.mount, {}
+    for filter in filters:
+        own_filter = filter if mount is None else mount.own_filter(filter)
+        if own_filter is None or not permissions.accepts(own_filter):
+            denied[filter] = ReasonCode.NOT_AUTHORIZED
+    return denied
+
+
+def _is_of_the_broker(own_filter: str) -> bool:
+    """Whether a tenant's filter is under `$SYS`, but not for presence. Granting it would hide why nothing arrives."""
+    share = parse_share(own_filter)
+    plain = own_filter if share is None else share.filter
+    return plain.startswith(SYSTEM_PREFIX) and not plain.startswith(CLIENTS)

@@ -16,6 +16,7 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from sluicemq.columns.filters import NamedFilter
 from sluicemq.formats import compression
+from sluicemq.formats.sparkplug_topics import CERTIFICATES
 from sluicemq.spark.selection import MAX_AHEAD
 from sluicemq.spark.sparkplug.nodes import ROW_COLUMNS, EdgeNode, Message, Row
 from sluicemq.spark.sparkplug.protocol import Parser
@@ -24,9 +25,13 @@ _TOPICS = NamedFilter.parse("spBv1.0/+group/+message_type/+node/#device")
 _NAMES = [column.split()[0] for column in ROW_COLUMNS.split(",")]
 _FIRST = ("group", "node", "device", "name", "time", "datatype")
 _ROWS_AT_ONCE = 10_000
+_Certificates = dict[tuple[str, str], list[Message]]
+"""By group and node."""
 
 
-def sparkplug_metrics(messages: DataFrame, *, max_ahead: timedelta | None = MAX_AHEAD) -> DataFrame:
+def sparkplug_metrics(
+    messages: DataFrame, *, max_ahead: timedelta | None = MAX_AHEAD, births: DataFrame | None = None
+) -> DataFrame:
     """One row for each metric of the Sparkplug B messages in a batch or a stream (docs/sparkplug.md).
 
     It runs Python, so executors need protobuf, pandas and pyarrow. A stream keeps the births in its checkpoint.
@@ -34,23 +39,42 @@ def sparkplug_metrics(messages: DataFrame, *, max_ahead: timedelta | None = MAX_
     Args:
         messages: From `read` or `read_stream`, with all message types of each edge node. Other topics are ignored.
         max_ahead: A `time` that is further ahead of Kafka's timestamp is rejected. None accepts any.
+        births: `retained(spark, "$sparkplug/certificates/#")`, for nodes that were born before `messages` begin.
+            They are collected now, and sent to the executors.
     """
     if find_spec("google") is None or find_spec("google.protobuf") is None:
         raise ModuleNotFoundError("Sparkplug B needs protobuf: pip install protobuf", name="google.protobuf")
     for module in (sys.modules[str(__package__)], compression):
         cloudpickle.register_pickle_by_value(module)  # type: ignore[no-untyped-call]
+    certificates = {} if births is None else _certificates(births)
+    given = _select_sparkplug(messages)
+    rows = _stream_rows(given, certificates) if given.isStreaming else _batch_rows(given, certificates)
+    return _typed(rows, max_ahead)
+
+
+def _select_sparkplug(messages: DataFrame) -> DataFrame:
     topic = F.col("topic")
-    given = messages.where(_TOPICS.matches(topic)).select(
+    return messages.where(_TOPICS.matches(topic)).select(
         *(_TOPICS.level(topic, name).alias(name) for name in ("group", "node", "device", "message_type")),
         "partition",
         "offset",
         F.unix_millis("timestamp").alias("timestamp"),
         "payload",
     )
-    return _typed(_stream_rows(given) if given.isStreaming else _batch_rows(given), max_ahead)
 
 
-def _batch_rows(messages: DataFrame) -> DataFrame:
+def _certificates(births: DataFrame) -> _Certificates:
+    if births.isStreaming:
+        raise ValueError("births is a stream: pass the result of retained()")
+    own_topics = births.withColumn("topic", F.substring_index("topic", CERTIFICATES, -1))
+    certificates: _Certificates = {}
+    for row in _select_sparkplug(own_topics).where("message_type IN ('NBIRTH', 'DBIRTH')").collect():
+        birth = Message(**row.asDict() | {"payload": bytes(row.payload), "at_ms": row.timestamp})
+        certificates.setdefault((birth.group, birth.node), []).append(birth)
+    return certificates
+
+
+def _batch_rows(messages: DataFrame, certificates: _Certificates) -> DataFrame:
     """Sorted and not grouped, so that no node's messages have to fit into memory."""
     so_far = Window.partitionBy("group", "node", "partition").orderBy("offset")
     ordered = (
@@ -58,26 +82,33 @@ def _batch_rows(messages: DataFrame) -> DataFrame:
         .withColumn("at_ms", F.max("timestamp").over(so_far))
         .sortWithinPartitions("group", "node", "at_ms", "partition", "offset")
     )
-    return ordered.mapInPandas(partial(_decode_batch, Parser()), ROW_COLUMNS)
+    return ordered.mapInPandas(partial(_decode_batch, Parser(), certificates), ROW_COLUMNS)
 
 
-def _decode_batch(parse: Parser, frames: Iterable[Any]) -> Iterator[Any]:
+def _decode_batch(parse: Parser, certificates: _Certificates, frames: Iterable[Any]) -> Iterator[Any]:
     by_node = itertools.groupby(_messages(frames), lambda message: message[:2])
-    yield from _frames(parse, (row for _, messages in by_node for row in EdgeNode(parse).rows(messages)))
+    rows = (EdgeNode(parse, None, certificates.get(node, ())).rows(messages) for node, messages in by_node)
+    yield from _frames(parse, itertools.chain.from_iterable(rows))
 
 
-def _stream_rows(messages: DataFrame) -> DataFrame:
+def _stream_rows(messages: DataFrame, certificates: _Certificates) -> DataFrame:
     return messages.groupBy("group", "node").applyInPandasWithState(
-        partial(_decode_micro_batch, Parser()), ROW_COLUMNS, "state string", "append", "NoTimeout"
+        partial(_decode_micro_batch, Parser(), certificates),
+        ROW_COLUMNS,
+        "state string",
+        "append",
+        "NoTimeout",
     )
 
 
-def _decode_micro_batch(parse: Parser, _node: Any, frames: Iterable[Any], state: Any) -> Iterator[Any]:
+def _decode_micro_batch(
+    parse: Parser, certificates: _Certificates, key: Any, frames: Iterable[Any], state: Any
+) -> Iterator[Any]:
     import pandas as pd
 
     messages = pd.concat(frames, ignore_index=True).sort_values(["partition", "offset"])
     messages["at_ms"] = messages.groupby("partition")["timestamp"].cummax()
-    node = EdgeNode(parse, state.get[0] if state.exists else None)
+    node = EdgeNode(parse, state.get[0] if state.exists else None, certificates.get(tuple(key), ()))
     yield from _frames(parse, node.rows(_messages([messages.sort_values("at_ms", kind="stable")])))
     state.update((node.to_json(),))
 

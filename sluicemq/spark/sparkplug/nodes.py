@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from sluicemq.spark.sparkplug.details import LASTING_COLUMNS, NOTHING_LASTING, Details
@@ -55,8 +55,9 @@ class Message(NamedTuple):
 class EdgeNode:
     """What is known of one edge node."""
 
-    def __init__(self, parse: Parser, state: str | None = None) -> None:
-        """`state` is from an earlier `to_json`."""
+    def __init__(self, parse: Parser, state: str | None = None, certificates: Sequence[Message] = ()) -> None:
+        """`state` is from an earlier `to_json`. A node without one begins with its retained births."""
+        self._certificates = () if state else certificates
         stored = json.loads(state) if state else {"births": {}, "next_seq": None, "in_sequence": False}
         self._parse = parse
         self._births: dict[str, dict[str, dict[str, Any]]] = stored["births"]
@@ -73,7 +74,9 @@ class EdgeNode:
 
     def rows(self, messages: Iterable[Message]) -> Iterator[Row]:
         """The rows of messages that are sorted by `at_ms`, partition and offset."""
-        for _, same_time in itertools.groupby(messages, lambda message: message.at_ms):
+        for at_ms, same_time in itertools.groupby(messages, lambda message: message.at_ms):
+            if self._certificates:
+                self._recall(at_ms)
             while tied := list(itertools.islice(same_time, _TIED_AT_ONCE)):
                 # They are in several partitions only if the cluster lacks Sparkplug's ordering rule.
                 # Only the first of each is parsed, because an inflated payload can be large.
@@ -92,6 +95,14 @@ class EdgeNode:
                         del firsts[partition], queues[partition]
                 for parsed in itertools.chain(firsts.values(), *queues.values()):
                     yield from self._take(*parsed)
+
+    def _recall(self, first_at_ms: int) -> None:
+        """Learn the births before the first message. A later one may have other aliases, and comes in its turn."""
+        earlier = [birth for birth in self._certificates if birth.timestamp <= first_at_ms]
+        self._certificates = ()
+        for birth in sorted(earlier, key=lambda birth: birth.message_type != "NBIRTH"):
+            list(self._take(birth, *self._parse(birth.payload)))
+        self._in_sequence = False  # the messages since then are missing
 
     def _rank(self, message: Message, payload: Any) -> int:
         """Lowest for the message that comes next in the node's sequence."""

@@ -59,6 +59,12 @@ EXAMPLES = [
         "DELETE /tokens/{user}/{name}", "Revoked the token ci", None, {"user": "administrator", "name": "ci"}
     ),
     Example("POST /credentials", "lamp", LAMP),
+    Example(
+        "PUT /tenants/{mount_point}/limits",
+        "limits of the tenant eu/acme",
+        {"sessions": 5},
+        {"mount_point": "eu/acme"},
+    ),
     Example("PUT /credentials/{name}", "lamp", LAMP | {"username": "new"}, {"name": "lamp"}),
     Example(
         "PUT /credentials/{name}/rules",
@@ -146,6 +152,7 @@ def kafka_writes(services, cluster, fakes, monkeypatch):
         monkeypatch.setattr(f"admin.{name}", lambda *_, **__: kafka)
     monkeypatch.setattr("admin.traces.follow", lambda *_: (time.sleep(0.05) for _ in itertools.count()))
     monkeypatch.setattr("admin.traces.uuid", MagicMock(uuid4=lambda: MagicMock(hex=f"t{next(numbers)}")))
+    fakes.cluster.settings_log = lambda: MagicMock(append=kafka.write)
     cluster.connect("c1", expiry=3_600)
     cluster.delay("a/b", "id1")
     services.unauthorized.record([Unauthorized("c1", "127.0.0.1", None, "why", services.database.now_ms())])

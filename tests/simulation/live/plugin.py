@@ -14,7 +14,7 @@ import admin.stack.kafka
 from tests.simulation.cluster import KAFKA
 from tests.simulation.installation import number_instances
 from tests.simulation.live import blocking_sockets
-from tests.simulation.live.stack import simulated_stack
+from tests.simulation.live.stack import SimulatedStack, simulated_stack
 from tests.simulation.machine import system
 from tests.simulation.machine.scheduler import scheduler
 from tests.venues import IS_SIMULATED
@@ -32,11 +32,13 @@ admin.stack.kafka.running_kafka = _simulated_kafka
 
 def pytest_addoption(parser):
     parser.addoption("--seed", type=int, default=0, help="chooses the order of threads and all latencies")
+    parser.addoption("--mount-point", help="puts all clients of a stack under it")
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config):
     config.stash[IS_SIMULATED] = True
+    SimulatedStack.mount_point = config.getoption("--mount-point")
     config.option.log_format = "%(simulated)s %(levelname)s %(name)s: %(message)s"
     logging.setLogRecordFactory(_log_record)
 

@@ -11,7 +11,7 @@ from edge.gateway.settings.config import GatewayConfig
 from kafkaio.ordering import propose_rules
 from kafkaio.topics import create_topics
 from stores.tables import METADATA
-from tests.simulation import store
+from tests.simulation import store, tenants
 from tests.simulation.cluster import KAFKA, Cluster, Layout
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.event_loop import send_signal
@@ -107,6 +107,9 @@ class Supervisor:
 
 
 class SimulatedStack(Stack):
+    mount_point = None
+    """Of all clients, from the command line."""
+
     def kill(self, part):
         restarts = self.restarts(part)
         self.supervisor.signal(part, signal.SIGKILL)
@@ -117,6 +120,10 @@ class SimulatedStack(Stack):
 def simulated_stack(options):
     """Afterwards Kafka and the store are empty again."""
     cluster = Cluster(_layout_of(options))
+    if SimulatedStack.mount_point:
+        settings = cluster.layout.settings
+        tenants.mount_clients(lambda _: SimulatedStack.mount_point, settings.get("application_clients"))
+        settings |= tenants.AUTHENTICATING
     clients = options.client_partitions or 4
     topics = cluster.topics.shared(
         cluster.layout.partitions, session_partitions=clients, persisted_partitions=clients

@@ -32,7 +32,7 @@ async def idle():
 
 
 class FakeClient:
-    history = last_sent = held_messages = move = max_subscriptions = tracer = None
+    history = last_sent = held_messages = mount = move = max_subscriptions = tracer = None
 
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"

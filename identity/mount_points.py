@@ -1,0 +1,58 @@
+"""Keeps mount points apart. If one lay inside another, the outer tenant would own the inner one's topics (I29)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from identity.errors import InvalidError
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.mount_points import parse_mount_point
+
+
+def typed_mount_point(text: str | None) -> str:
+    """The mount point in an option, a cell or a field; empty for none. Raises `InvalidError` with the reason."""
+    try:
+        return parse_mount_point(text) if text else ""
+    except TopicError as error:
+        raise InvalidError(str(error)) from None
+
+
+class MountPoints:
+    """Those of the stored credentials."""
+
+    def __init__(self, names: Iterable[str] = ()) -> None:
+        self._names: set[str] = set()
+        self._inside: dict[str, str] = {}
+        """For each topic above a mount point, one that lies under it."""
+        for name in names:
+            self.add(name)
+
+    def add(self, name: str) -> None:
+        """Add one, without a check."""
+        self._names.add(name)
+        self._inside.update(dict.fromkeys(_parents(name), name))
+
+    def check(self, name: str) -> None:
+        """Raise `InvalidError` if a mount point lies inside another one, or around it."""
+        for parent in _parents(name):
+            if parent in self._names:
+                raise InvalidError(f"the mount point {name!r} lies inside {parent!r}: choose one beside it")
+        if (inner := self._inside.get(name)) is not None:
+            raise InvalidError(f"the mount point {inner!r} lies inside {name!r}: choose one beside it")
+
+    def check_stated(self, name: str) -> None:
+        """`check` for the mount point of a token or an HTTP service.
+
+        Nobody has a list of those. They cannot lie inside each other as long as each unknown one has a single level.
+        """
+        self.check(name)
+        if "/" in name and name not in self._names:
+            raise InvalidError(
+                f"the mount point {name!r} may lie inside another: use a single level, or store credentials with it"
+            )
+
+
+def _parents(name: str) -> Iterator[str]:
+    while "/" in name:
+        name = name.rpartition("/")[0]
+        yield name

@@ -1,0 +1,104 @@
+"""A tenant's limits hold across nodes, and concern nobody else."""
+
+import asyncio
+
+import jwt
+import pytest
+
+from admin.tenants import store_limits
+from contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
+from edge.mqtt.packets import Connect
+from edge.mqtt.properties import Properties
+from edge.mqtt.reason_codes import FAILURE
+from kafkaio.settings_log import SettingsLog
+from tests.live.peers import V5, Peer, eventually
+from tests.live.raw import raw_connection
+
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
+
+SECRET, FULL = "s" * 32, 0x97
+KEPT = Properties(session_expiry_interval=600)
+
+
+@pytest.fixture(autouse=True)
+def _tokens(monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", "jwt")
+    monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRET", SECRET)
+
+
+def login(tenant):
+    token = jwt.encode({"exp": 4_000_000_000, "mount_point": tenant}, SECRET, "HS256")
+    return {"user_name": "-", "password": token.encode()}
+
+
+async def limit(cluster, gateways, limits):
+    await asyncio.to_thread(store_limits, SettingsLog(cluster.kafka, cluster.topics), "acme", limits)
+    for gateway in gateways:
+        tenants = gateway.coordinator.context.tenants
+        await eventually(lambda tenants=tenants: tenants.limits_of("acme") == limits, "the limits are read")
+
+
+async def connack(address, tenant, client_id, **fields):
+    async with raw_connection(address) as raw:
+        raw.version = V5
+        raw.send(Connect(client_id, V5, **login(tenant), **fields))
+        return (await raw.packet())[3]
+
+
+async def test_sessions_are_counted_over_all_owners_and_their_successors(cluster, start):
+    (first, gw1), (second, gw2) = await start("gw1"), await start("gw2")
+    owners = [gateway.coordinator.sessions.owner for gateway in (first, second)]
+    await eventually(lambda: all(len(owner._tenants.owned) == 1 for owner in owners), "both own a partition")
+    await limit(cluster, (first, second), TenantLimits(sessions=5))
+
+    async def admitted(address, tenant, numbers):
+        return [await connack(address, tenant, f"c{number}", properties=KEPT) == 0 for number in numbers]
+
+    assert await admitted(gw1, "acme", range(12)) == [True] * 5 + [False] * 7
+    assert await admitted(gw2, "globex", range(12)) == [True] * 12
+    await first.stop()
+    _, gw3 = await start("gw3")
+    assert await admitted(gw3, "acme", range(12)) == [True] * 5 + [False] * 7
+    assert await connack(gw2, "acme", "c0") == 0  # It ends that session.
+    recorded = second.coordinator.context.tenants.sessions
+    await eventually(lambda: sum(recorded["acme"].values()) == 4, "the end is counted")
+    assert await admitted(gw2, "acme", (20, 21)) == [True, False]
+
+
+async def test_retained_messages_and_the_rate_are_limited_on_a_gateway_and_an_edge(cluster, start):
+    gateway, gw1 = await start("gw1")
+    _, edge1 = await start("edge1", role="edge")
+    await limit(cluster, [gateway], TenantLimits(retained=3, retained_bytes=5_000))
+    near, far = [await Peer.connect(address, **login("acme")) for address in (gw1, edge1)]
+    other = await Peer.connect(edge1, **login("globex"))
+
+    async def retained(peer, *topics, payload="x"):
+        return [await peer.publish(topic, payload, retain=True) < FAILURE for topic in topics]
+
+    assert await retained(near, "large", payload="x" * 5_000) == [False]
+    assert await retained(near, "a", "b") + await retained(far, "c", "d", "a") == [
+        True,
+        True,
+        True,
+        False,
+        True,
+    ]
+    assert await retained(other, *"abcde") == [True] * 5
+    await retained(far, "a", payload="")
+    view = gateway.coordinator.retained.view
+    await eventually(lambda: view.tenant_messages["acme"] == 2, "the deletion is read")
+    assert await retained(near, "d", "e") == [True, False]
+
+    await limit(cluster, [gateway], TenantLimits(publish_rate="2:3600"))
+    late = await Peer.connect(edge1, **login("acme"))  # The edge has its CONNACK after the new rate.
+    assert [await peer.publish("t") == FULL for peer in (far, late, far, other)] == [
+        False,
+        False,
+        True,
+        False,
+    ]
+    await limit(cluster, [gateway], NO_TENANT_LIMITS)
+    later = await Peer.connect(edge1, **login("acme"))
+    assert await far.publish("t") != FULL
+    for peer in near, far, other, late, later:
+        peer.client.drop()

@@ -1,0 +1,101 @@
+"""Two tenants whose clients have the same ids and topics. Each has a history of its own, which is judged alone."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from bench.chaos.history import History
+from bench.chaos.verdict import Guarantee, Verdict, judge
+from bench.chaos.workload import Workload
+from edge.gateway.access import access
+from identity.answers import NO_RULES, ClientType, Success
+from identity.chain import Chain
+from sluicemq.formats.mount_points import MountPoint
+
+TENANTS = ("acme", "customers/globex")
+AUTHENTICATING = {"providers": ("jwt",)}
+"""The setting that makes a node use `mount_clients`. The provider that it names is never built."""
+
+
+def mount_clients(mount_point_of, application_clients):
+    """Have nodes accept every client, under the mount point that a function gives for its CONNECT."""
+
+    class Provider:
+        name = "mounting"
+
+        async def authenticate(self, attempt):
+            is_application = application_clients and re.fullmatch(application_clients, attempt.client_id)
+            client_type = ClientType.APPLICATION if is_application else ClientType.DEVICE
+            return Success(
+                client_type, NO_RULES, self.name, credentials_id=1, mount_point=mount_point_of(attempt)
+            )
+
+        async def close(self):
+            pass
+
+    access.open_access = lambda _url, *others: access.Access(Chain([Provider()]), None, *others)
+
+
+def in_password(attempt):
+    return (attempt.password or b"").decode()
+
+
+class TenantTimeline:
+    """Marks a tenant's events in the run's timeline."""
+
+    def __init__(self, timeline, tenant):
+        self.now = timeline.now
+        self.record = self.announce = lambda event: timeline.record(f"{event} [{tenant}]")
+        self.violation = lambda description: timeline.violation(f"{tenant}: {description}")
+
+
+def histories_of(tenants, whole):
+    """An empty history for each tenant, which shares the nodes and the faults of the whole run."""
+    shared = {name: getattr(whole, name) for name in ("nodes", "failures", "offline", "stalls", "limits")}
+    return {tenant: History(**shared) for tenant in tenants}
+
+
+def judge_drops(whole, histories):
+    """Nodes and the store count what all tenants lose together, so that is judged on one history of all."""
+    began_at = min(history.began_at for history in histories.values())
+    aborted_at = min(history.aborted_at for history in histories.values())
+    merged = replace(
+        whole, published={}, wills={}, publishers={}, sessions=[], began_at=began_at, aborted_at=aborted_at
+    )
+    for tenant, history in histories.items():
+        mount = MountPoint(tenant)
+        for own, all_tenants in ((history.published, merged.published), (history.wills, merged.wills)):
+            for topic, messages in own.items():
+                all_tenants[mount.topic(topic)] = [_mounted(mount, message) for message in messages]
+        for topic, client in history.publishers.items():
+            merged.publishers[mount.topic(topic)] = mount.client_id(client)
+        merged.sessions += (_mounted_session(mount, session) for session in history.sessions)
+    return Verdict({Guarantee.DROPS: judge(merged).rows[Guarantee.DROPS]})
+
+
+def _mounted(mount, message):
+    return message and replace(message, topic=mount.topic(message.topic))
+
+
+def _mounted_session(mount, session):
+    return replace(
+        session,
+        client=mount.client_id(session.client),
+        connections=[replace(visit, will=_mounted(mount, visit.will)) for visit in session.connections],
+        changes=[replace(change, filter=mount.filter(change.filter)) for change in session.changes],
+        arrivals=[_mounted(mount, arrival) for arrival in session.arrivals],
+    )
+
+
+class TenantWorkload(Workload):
+    """It also waits for the counts of drops."""
+
+    def __init__(self, context, clients, whole, histories):
+        super().__init__(context, clients)
+        self._whole, self._histories = whole, histories
+
+    async def _awaits_anything(self):
+        if await super()._awaits_anything():
+            return True
+        return bool(judge_drops(self._whole, self._histories).awaited(self._timeline.now()))
