@@ -9,6 +9,7 @@ from copy import deepcopy
 from functools import partial
 
 from contracts.kafka_topics import parse_topic_properties
+from contracts.link.port import Log
 from contracts.ordering import TopicPartitioner
 from contracts.record_sizes import RECORD_LIMIT, packet_limit
 from coordinator.config import CoordinatorConfig
@@ -70,13 +71,17 @@ class CoordinatorContext:
         self.reader = SharedReader(self.kafka, "state", STATE_SETTINGS)
         """For every log but those of messages."""
         self.topic_cache = TopicCache(self.kafka)
+        self._loop = asyncio.get_running_loop()
         if on_fatal is not None:
-            loop = asyncio.get_running_loop()
-            self.topic_cache.on_listing = partial(_check_partitions, partitions, loop, on_fatal)
+            self.topic_cache.on_listing = partial(_check_partitions, partitions, self._loop, on_fatal)
         self.destinations = Destinations(self.kafka, self.topic_cache)
         self.lists = RecipientLists(partitions[self.topics.persisted], self.format.sharing)
         self.logs = Logs(self.topics, partitions[self.topics.subscriptions], self.appender, self.lists)
         self.services = Services()
+
+    def write_state(self, key: bytes, value: bytes | None) -> None:
+        """Append to the log of states, without waiting. Any thread may call it."""
+        self._loop.call_soon_threadsafe(self.logs.append, Log.STATES, key, value)
 
     def unacknowledged(self) -> int:
         """`Appender.pending` of both appenders."""

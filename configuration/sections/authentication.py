@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import Field, SecretStr
+from pydantic import BaseModel, ConfigDict, Field, SecretStr
 from pydantic_settings import SettingsConfigDict
 
 from configuration.model import Env, Section
@@ -64,8 +64,10 @@ class X509Section(ProviderSettings):
     """Require the client id to equal the certificate's common name."""
 
 
-class SignedTokens(ProviderSettings):
-    """How JSON Web Tokens are verified."""
+class SignedTokens(BaseModel):
+    """How JSON Web Tokens are verified. It is no section: each section that includes it names these settings."""
+
+    model_config = ConfigDict(use_attribute_docstrings=True, defer_build=True)
 
     secret: SecretStr | None = None
     """HMAC secret, at least as long as the algorithm's hash."""
@@ -99,7 +101,7 @@ class SignedTokens(ProviderSettings):
     """Allow an `http://` key set URL beyond loopback."""
 
 
-class JwtSection(SignedTokens):
+class JwtSection(SignedTokens, ProviderSettings):
     """Authentication by JSON Web Token. Set one of a secret, a public key and a key set."""
 
     model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_JWT_")
@@ -125,7 +127,7 @@ class JwtSection(SignedTokens):
     """Reject tokens without a mount point, whose clients would see all tenants."""
 
 
-class SingleSignOnSection(SignedTokens):
+class SingleSignOnSection(SignedTokens, ProviderSettings):
     """Single sign-on for the console and the API. Set the issuer, the audience, and one source of keys."""
 
     model_config = SettingsConfigDict(env_prefix="SLUICEMQ_SSO_")

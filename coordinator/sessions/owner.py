@@ -6,18 +6,15 @@ of the owners' group is also a gateway's sign of life (membership.py), so it joi
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import math
 import time
 from collections.abc import Collection
 from dataclasses import replace
-from functools import partial
 
 from typing_extensions import override
 
 from contracts.consumer_groups import sessions_group
-from contracts.link.port import Log
 from contracts.quotas import WILL_BYTES, QuotaUsage
 from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
@@ -87,10 +84,7 @@ class Owner(GroupRole[OwnedPartition]):
         self._partitions = counts[requests]
         self._wills = QuotaUsage(WILL_BYTES, 0, config.wills_max_bytes)
         will_bytes = math.ceil(config.wills_max_bytes / self._partitions)
-        write_state = partial(
-            asyncio.get_running_loop().call_soon_threadsafe, context.logs.append, Log.STATES
-        )
-        self._tenants = TenantCensus(context.tenants, write_state)
+        self._tenants = TenantCensus(context.tenants, context.write_state)
         self._quotas = Quotas(
             config.sessions_limit, config.applications_limit, will_bytes, self._tenants.is_full
         )

@@ -27,7 +27,7 @@ def _tokens(monkeypatch):
 
 
 def login(tenant):
-    token = jwt.encode({"exp": 4_000_000_000, "mount_point": tenant}, SECRET, "HS256")
+    token = jwt.encode({"exp": 4_000_000_000, "mount_point": tenant}, jwt.Key.load(SECRET, "HS256"))
     return {"user_name": "-", "password": token.encode()}
 
 

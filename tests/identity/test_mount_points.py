@@ -80,6 +80,6 @@ def test_a_stated_mount_point_cannot_overlap_any_other():
 )
 async def test_a_token_gives_one_or_fails_closed(claim, must_mount, expected):
     provider = JwtSettings.from_values({"secret": SECRET, "must_mount": must_mount}).provider()
-    token = jwt.encode({"exp": 4_000_000_000, "mount_point": claim}, SECRET, "HS256")
+    token = jwt.encode({"exp": 4_000_000_000, "mount_point": claim}, jwt.Key.load(SECRET, "HS256"))
     answer = await provider.authenticate(ConnectAttempt("c", None, token.encode()))
     assert isinstance(answer, Failure) if expected is None else answer.mount_point == expected

@@ -118,7 +118,8 @@ def run(stack, script):
 
 def signed_on(*groups):
     claims = {"iss": "https://login.example/", "aud": "sluicemq", "exp": time.time() + 600, "groups": groups}
-    return {"Authorization": f"Bearer {jwt.encode(claims | {'email': 'ann@example.com'}, KEY, 'RS256')}"}
+    token = jwt.encode(claims | {"email": "ann@example.com"}, jwt.Key.load(KEY, "RS256"))
+    return {"Authorization": f"Bearer {token}"}
 
 
 def test_the_recipes_of_two_customers(shared):

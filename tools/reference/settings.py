@@ -20,7 +20,8 @@ def blocks() -> dict[str, str]:
 
 
 def _rows(section: type[Section]) -> Iterator[tuple[str, ...]]:
-    descriptions = dict(_field_docstrings(section))
+    declaring = [base for base in section.__mro__ if base.__module__ == section.__module__]
+    descriptions = {name: text for base in declaring for name, text in _field_docstrings(base)}
     for name, setting in section.settings().items():
         if name not in descriptions:
             raise ValueError(f"{section.__name__}.{name} has no description. Add a docstring below it.")
@@ -29,7 +30,7 @@ def _rows(section: type[Section]) -> Iterator[tuple[str, ...]]:
         yield literal(setting.key), literal(setting.variable), default, descriptions[name]
 
 
-def _field_docstrings(section: type[Section]) -> Iterator[tuple[str, str]]:
+def _field_docstrings(section: type) -> Iterator[tuple[str, str]]:
     # pydantic's use_attribute_docstrings would make every process parse the source at startup.
     (definition,) = ast.parse(inspect.getsource(section)).body
     for pair in pairwise(ast.iter_child_nodes(definition)):

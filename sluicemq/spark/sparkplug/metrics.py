@@ -69,7 +69,8 @@ def _certificates(births: DataFrame) -> _Certificates:
     own_topics = births.withColumn("topic", F.substring_index("topic", CERTIFICATES, -1))
     certificates: _Certificates = {}
     for row in _select_sparkplug(own_topics).where("message_type IN ('NBIRTH', 'DBIRTH')").collect():
-        birth = Message(**row.asDict() | {"payload": bytes(row.payload), "at_ms": row.timestamp})
+        fields: dict[str, Any] = row.asDict() | {"payload": bytes(row.payload), "at_ms": row.timestamp}
+        birth = Message(**fields)
         certificates.setdefault((birth.group, birth.node), []).append(birth)
     return certificates
 

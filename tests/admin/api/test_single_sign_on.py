@@ -25,7 +25,8 @@ def token(secret=SECRET, algorithm="HS256", **changed):
         "email": "ann@example.com",
     }
     claims |= {"role": "operator", **changed}
-    return jwt.encode({name: value for name, value in claims.items() if value is not None}, secret, algorithm)
+    present = {name: value for name, value in claims.items() if value is not None}
+    return jwt.encode(present, jwt.Key.load(secret, algorithm))
 
 
 def bearer(**changed):

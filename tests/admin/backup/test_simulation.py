@@ -15,6 +15,7 @@ from admin.backup.entries import Group, Queued, Session
 from admin.errors import AdminError
 from contracts import application_progress
 from contracts.ordering import OrderingRules
+from contracts.tenant_record import TenantRecords
 from stores import open_store
 from tests.admin.backup.simulated_cluster import RECEIVERS, TOPICS, SimulatedCluster
 from tests.admin.backup.simulated_kafka import Readers
@@ -45,7 +46,9 @@ def save(simulated, tmp_path, monkeypatch):
 
         compacted = TOPICS.sessions, TOPICS.share_states, TOPICS.subscriptions, TOPICS.delayed
         readers = Mock(return_value=Readers(simulated.kafka, pause, compacted))
-        settings = SimpleNamespace(settings={}, rules=OrderingRules(), reports=list, read=lambda: settings)
+        settings = SimpleNamespace(
+            settings={}, rules=OrderingRules(), reports=list, read=lambda: settings, tenants=TenantRecords()
+        )
         for module, name, value in (
             (logs, "Offsets", readers),
             (logs, "RangeReader", readers),

@@ -60,6 +60,8 @@ def test_json_is_exact_and_has_no_secret(sluicemq):
             "enabled": True,
             "limits": {"connections": None, "publish_rate": None, "subscriptions": None},
             "rules": {"publish": [], "subscribe": None},
+            "mount_point": None,
+            "client_id_prefix": None,
         }
     ]
 

@@ -36,6 +36,7 @@ OTHER_VALUES = {
     "application_topic_properties": "retention.ms:1",
     "app_removal_delay": 1,
     "presence": True,
+    "sparkplug_aware": True,
 }
 
 

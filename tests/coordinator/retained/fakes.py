@@ -10,6 +10,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
+from contracts.tenant_record import TenantRecords
 from coordinator.retained import ordered_copies, service
 from coordinator.services import Services
 from kafkaio import Message
@@ -94,6 +95,7 @@ class FakeCoordinator:
             **vars(self),
             node="c1",
             config=CoordinatorSection(),
+            tenants=TenantRecords(),
             kafka="",
             reader=None,
             topics=topics,

@@ -17,6 +17,7 @@ from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.partitioner import partition_of
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
+from contracts.tenant_record import TenantRecords
 from coordinator.retained import repairs
 from coordinator.retained.service import RetainedService
 from coordinator.services import Services
@@ -53,6 +54,7 @@ class Node:
         self.counters = Counters()
         context = SimpleNamespace(
             config=CoordinatorSection(),
+            tenants=TenantRecords(),
             node=node,
             kafka=cluster.kafka,
             reader=SharedReader(cluster.kafka, "state", STATE_SETTINGS),

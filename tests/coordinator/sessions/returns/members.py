@@ -27,6 +27,7 @@ from contracts.session_event import (
 )
 from contracts.session_subscriptions import record_of
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
+from contracts.tenant_record import TenantRecords
 from coordinator.forwarding.backlogs import Backlogs
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.sessions import owner, transactions
@@ -162,6 +163,8 @@ class Members:
             is_cut_off=lambda: False,
             destinations=SimpleNamespace(unavailable=lambda _: set()),
             round_trip=RoundTrip(10),
+            tenants=TenantRecords(),
+            write_state=lambda *_: None,
             counters=Counters(),
             format=SimpleNamespace(number=NEWEST_FORMAT),
             partitions=defaultdict(lambda: 1),

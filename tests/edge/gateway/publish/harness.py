@@ -86,7 +86,8 @@ class FakeConnection:
     """A connection that records its acknowledgements."""
 
     def __init__(self, id="handle") -> None:
-        self.client_id = "c"
+        self.client_id = self.own_id = "c"
+        self.mount = None
         self.headers: Headers = [("client-id", b"c")]
         self.held_bytes = 0
         self.is_fenced = False
@@ -145,6 +146,7 @@ class Setting:
             "connection": "unused",
             "max_packet_size": MAX_PACKET_BYTES,
             "delayed_available": True,
+            "sparkplug_aware": False,
             "check_payload_format": False,
         }
         self.pipeline = PublishPipeline(
