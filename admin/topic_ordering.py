@@ -6,7 +6,7 @@ from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import DEFAULT_RULES, OrderingRules
+from contracts.ordering import DEFAULT_RULES, SPARKPLUG, OrderingRules
 from contracts.record_format import newest_format
 from kafkaio.ordering import propose_rules, read_rules
 from kafkaio.settings_log import SettingsLog
@@ -43,7 +43,9 @@ def establish_rules(
 
 def require_rules(found: OrderingRules, wanted: OrderingRules) -> None:
     """Raise AdminError if the cluster's rules are not those wanted."""
-    if found != wanted:
+    # Up to 0.5.0 the default was `sparkplug` alone, and scripts name it to check a cluster that has the default.
+    names_the_default = found == DEFAULT_RULES and wanted.patterns == (SPARKPLUG,)
+    if found != wanted and not names_the_default:
         raise AdminError(
             f"This cluster's ordering rules are '{found}', not '{wanted}', and cannot change after its creation:"
             " omit --ordering-rule, or use a new topic prefix or data folder."

@@ -18,6 +18,8 @@ from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, parse_shar
 
 SPARKPLUG = "spBv1.0/{group}/+/{node}/#"
 """A Sparkplug B edge node numbers its own messages and those of its devices in one sequence."""
+TENANT_SPARKPLUG = f"{{tenant}}/{SPARKPLUG}"
+"""The same under a mount point of one level."""
 MAX_RULES = 32
 """Every publish is matched against the rules."""
 MAX_RULE_LENGTH = 256
@@ -26,7 +28,7 @@ RULES_KEY_PREFIX = b"ordering/"
 BY_RECORD_KEY = -1
 """As a partition: the producer hashes the record's key."""
 
-_PRESETS = {"sparkplug": SPARKPLUG}
+_PRESETS = {"sparkplug": SPARKPLUG, "tenant-sparkplug": TENANT_SPARKPLUG}
 _NONE = "none"
 _KEY_LEVEL = re.compile(r"\{[\w-]+\}")
 _MISTYPED_LEVEL = re.compile(r"[{}]|^<.*>$|^\*+$")
@@ -49,7 +51,7 @@ class OrderingRules:
 
     @classmethod
     def parse(cls, rules: Iterable[str]) -> OrderingRules:
-        """Parse a user's rules: patterns, `sparkplug`, or `none` alone."""
+        """Parse a user's rules: patterns, names of presets, or `none` alone."""
         patterns = tuple(dict.fromkeys(_PRESETS.get(rule.lower(), rule) for rule in map(str.strip, rules)))
         if _NONE not in map(str.lower, patterns):
             return cls(patterns)
@@ -85,7 +87,16 @@ class TopicPartitioner:
         self.rules = rules
         self.partitions = partitions
         patterns = rules.patterns if partitions > 1 else ()
-        self._matchers = [(_compile(pattern).fullmatch, pattern.encode()) for pattern in patterns]
+        # One expression with a group for each rule, so that a topic costs one match however many rules there are.
+        alternatives = "|".join(f"({_expression(pattern)})" for pattern in patterns)
+        self._match = re.compile(alternatives.encode(), re.DOTALL).fullmatch if patterns else None
+        self._keys: dict[int | None, tuple[slice, tuple[bytes]]] = {}
+        """By a rule's group: where its key levels are among all groups, and its key if it has no such level."""
+        group = 1
+        for pattern in patterns:
+            key_levels = len(_KEY_LEVEL.findall(pattern))
+            self._keys[group] = slice(group, group + key_levels), (pattern.encode(),)
+            group += 1 + key_levels
 
     def partition(self, topic: bytes) -> int:
         """The partition that holds a topic's messages."""
@@ -94,10 +105,11 @@ class TopicPartitioner:
 
     def for_producer(self, topic: bytes) -> int:
         """As `partition`, but `BY_RECORD_KEY` without a matching rule: librdkafka's murmur2 is much faster."""
-        for match, pattern in self._matchers:
-            if found := match(topic):
-                return zlib.crc32(b"/".join(found.groups() or (pattern,))) % self.partitions
-        return BY_RECORD_KEY
+        found = self._match and self._match(topic)
+        if not found:
+            return BY_RECORD_KEY
+        key_levels, own_key = self._keys[found.lastindex]
+        return zlib.crc32(b"/".join(found.groups()[key_levels] or own_key)) % self.partitions
 
 
 def _as_filter(pattern: str) -> str:
@@ -123,17 +135,17 @@ def _validate(pattern: str) -> None:
         )
 
 
-def _compile(pattern: str) -> re.Pattern[bytes]:
-    def expression(level: str) -> str:
+def _expression(pattern: str) -> str:
+    def of_level(level: str) -> str:
         if _KEY_LEVEL.fullmatch(level):
             return "([^/]*+)"
         return {"+": "[^/]*+", "#": ".*"}.get(level) or re.escape(level)
 
     head = r"(?!\$)" if _as_filter(pattern)[0] in "+#" else ""  # [MQTT-4.7.2-1]
-    levels = "/".join(map(expression, pattern.removesuffix("/#").split("/")))
+    levels = "/".join(map(of_level, pattern.removesuffix("/#").split("/")))
     tail = "(?:/.*)?" if pattern.endswith("/#") else ""  # `a/#` also matches `a`
-    return re.compile((head + levels + tail).encode(), re.DOTALL)
+    return head + levels + tail
 
 
-DEFAULT_RULES = OrderingRules((SPARKPLUG,))
+DEFAULT_RULES = OrderingRules((SPARKPLUG, TENANT_SPARKPLUG))
 """The rules of a new cluster."""

@@ -17,7 +17,7 @@ OrderingRule = Annotated[
         metavar="RULE",
         help="Keep related topics in one order: a pattern such as `devices/{id}/#`, `sparkplug` or `none`."
         " Repeatable; fixed when the cluster is created.",
-        show_default="the cluster's rules; sparkplug for a new one",
+        show_default="the cluster's rules; sparkplug and tenant-sparkplug for a new one",
     ),
 ]
 

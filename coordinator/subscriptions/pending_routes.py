@@ -16,6 +16,7 @@ from contracts.record_sizes import MIN_ROUTES_ROOM
 from contracts.route_table import APP, DEVICE, NODE, NODE0, takes
 from kafkaio.recipient_lists import NO_LISTS, RecipientLists
 from sluicemq.formats.headers import Headers
+from sluicemq.formats.mount_points import TENANT_TOPIC_PREFIX
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
@@ -26,6 +27,8 @@ _LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
 
 Target = tuple[str, str]
 """(kind, node id or client id), as in contracts.route_table."""
+_SYSTEM_ROOTS = (SYSTEM_PREFIX, TENANT_TOPIC_PREFIX)
+"""Presence is published under both."""
 
 
 class RoutesTooLargeError(Exception):
@@ -56,7 +59,7 @@ class PendingRoutes:
         self._version: Headers = []
         self._count = self._system_filters = 0
         self.system_version: Sequence[tuple[str, bytes]] | None = ()
-        """`version(1)` at the last `snapshot`; None if a route could match a topic under `$SYS/`. For any thread."""
+        """`version(1)` at the last `snapshot`; None if a route could match a presence message. For any thread."""
 
     def __len__(self) -> int:
         return self._count
@@ -80,7 +83,7 @@ class PendingRoutes:
         targets = self._targets.get(filter)
         if targets is None:
             targets = self._targets[filter] = {}
-            self._system_filters += filter.startswith(SYSTEM_PREFIX)
+            self._system_filters += filter.startswith(_SYSTEM_ROOTS)
             if shape := shape_of(filter):
                 self._shapes[shape] += 1
         nodes = targets.setdefault(kind, {})
@@ -202,7 +205,7 @@ class PendingRoutes:
         if targets:
             return
         del self._targets[filter]
-        self._system_filters -= filter.startswith(SYSTEM_PREFIX)
+        self._system_filters -= filter.startswith(_SYSTEM_ROOTS)
         if shape := shape_of(filter):
             self._shapes[shape] -= 1
             if not self._shapes[shape]:

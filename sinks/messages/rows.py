@@ -16,6 +16,7 @@ from sinks.partition_rows import header_lists
 from sinks.topic_filters import matches_any
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.system_topics import SYSTEM_TOPIC_PATTERN
 from sluicemq.formats.topics import validate_topic
 from stores.messages import ArrivedMessage, MessageStore
 
@@ -33,7 +34,8 @@ def message_columns(records: DataFrame, filters: Sequence[str] = ()) -> DataFram
     is_confirmed = F.exists(
         "headers", lambda header: (header["key"] == h.QOS) & header["value"].isin(*_CONFIRMED)
     )
-    is_selected = matches_any(F.col("key"), filters) if filters else ~matches_any(F.col("key"), ["$SYS/#"])
+    is_of_the_broker = F.col("key").cast("string").rlike(SYSTEM_TOPIC_PATTERN)
+    is_selected = matches_any(F.col("key"), filters) if filters else ~is_of_the_broker
     is_wanted = F.coalesce(is_confirmed & is_selected & ~F.startswith("key", F.lit(b"\0")), F.lit(False))
     wanted = [F.when(is_wanted, F.col(name)).alias(name) for name in ("key", "value", "headers")]
     at_ms = F.unix_millis("timestamp").alias("at_ms")

@@ -2,6 +2,8 @@
 
 SYSTEM_PREFIX = "$SYS/"
 """Reserved for the broker's own messages."""
+SYSTEM_TOPIC_PATTERN = r"^(\$tenant(/[^$/][^/]*)+/)?\$SYS(/|\z)"
+"""For Spark's `rlike`: finds what `$SYS/#` matches, in the cluster or for a tenant."""
 BROKER = "$SYS/broker"
 """The values of the whole cluster are under this, by Mosquitto's names."""
 BROKERS = "$SYS/brokers"

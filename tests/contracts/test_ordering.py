@@ -83,7 +83,7 @@ def test_invalid_rules(rules, message):
 
 def test_the_rules_record_round_trips():
     key, value = DEFAULT_RULES.encode()
-    assert value == b'{"rules": ["spBv1.0/{group}/+/{node}/#"]}'
+    assert value == b'{"rules": ["spBv1.0/{group}/+/{node}/#", "{tenant}/spBv1.0/{group}/+/{node}/#"]}'
     assert OrderingRules.decode(value) == DEFAULT_RULES
     assert key != DEFAULT_RULES.encode()[0]
     with pytest.raises(RecordError):  # so readers of status records skip it

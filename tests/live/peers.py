@@ -76,7 +76,10 @@ class Peer:
             async with asyncio.timeout(seconds):
                 await self.wait_for(count)
         except TimeoutError:
-            raise AssertionError(f"{len(self.inbox)} of {count} messages came in {seconds:g} s") from None
+            latest = [message.topic[:80] for message in self.inbox[-10:]]
+            raise AssertionError(
+                f"{len(self.inbox)} of {count} messages came in {seconds:g} s; the latest to {latest}"
+            ) from None
         taken, self.inbox = self.inbox[:count], self.inbox[count:]
         return taken
 

@@ -94,7 +94,7 @@ def test_confirmed_messages_are_stored(spark: SparkSession, publishes: Publishes
 )
 def test_system_topics_are_stored_only_on_request(spark, publishes, tmp_path, flags, wanted):
     url = f"sqlite:///{tmp_path}/messages.db"
-    for level in ("t", "$SYS", "$aws", "$SYSTEM"):
+    for level in ("t", "$SYS", "$aws", "$SYSTEM", "$tenant/a/b/$SYS"):
         publishes.publish(1, level=level)
     append_all(spark, message_sink(publishes, url, *flags))
     with closing(MessageStore(url)) as store:

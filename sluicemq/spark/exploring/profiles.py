@@ -16,6 +16,7 @@ from sluicemq.columns.messages import read_messages
 from sluicemq.columns.validity import is_utf8
 from sluicemq.formats.compression import GZIP_SIGNATURE
 from sluicemq.formats.positions import LATEST, PositionLike
+from sluicemq.formats.system_topics import SYSTEM_TOPIC_PATTERN
 from sluicemq.spark.cluster import Cluster
 from sluicemq.spark.exploring.patterns import find_patterns
 from sluicemq.spark.log import read_records
@@ -55,7 +56,7 @@ def profile(
     """
     records = read_records(spark, start, end, archive, cluster)
     if topic == "#":
-        messages = read_messages(records).where(~F.col("topic").startswith("$SYS/"))
+        messages = read_messages(records).where(~F.col("topic").rlike(SYSTEM_TOPIC_PATTERN))
     else:
         messages = select_messages(records, topic)
     at_ms = F.unix_millis("timestamp")

@@ -1,5 +1,6 @@
 """Users whom a proxy's signed token identifies."""
 
+import json
 import time
 
 import jwt
@@ -26,6 +27,9 @@ def token(secret=SECRET, algorithm="HS256", **changed):
     }
     claims |= {"role": "operator", **changed}
     present = {name: value for name, value in claims.items() if value is not None}
+    if algorithm == "none":
+        parts = [json.dumps(part).encode() for part in ({"alg": "none"}, present)]
+        return b".".join([*map(jwt.utils.base64url_encode, parts), b""]).decode()
     return jwt.encode(present, jwt.Key.load(secret, algorithm))
 
 

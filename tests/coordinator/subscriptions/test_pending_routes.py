@@ -11,7 +11,7 @@ from contracts.subscription_record import SubscriptionRecord
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from sluicemq.formats.topics import matches
 
-FILTERS = st.sampled_from(["a/b", "a/+", "a/#", "+/b", "#", "b", "$SYS/#", "+/+/c"])
+FILTERS = st.sampled_from(["a/b", "a/+", "a/#", "+/b", "#", "b", "$SYS/#", "$tenant/t/$SYS/+", "+/+/c"])
 TOPICS = st.sampled_from(["a/b", "a", "b", "$SYS/x", "a/b/c", "x/y/c"])
 TARGETS = st.sampled_from(
     [(NODE, "gw1"), (NODE, "gw2"), (NODE0, "gw1"), (NODE0, "gw2"), (DEVICE, "gw1"), (DEVICE, "c"), (APP, "c")]
@@ -41,7 +41,9 @@ def test_agrees_with_a_plain_model(steps: list[tuple[str, int, Any, Any]], topic
             rows = [row for row in rows if row[0] != partition or row[1] >= subject]
         if what != "prune":
             fresh.snapshot()
-        assert (fresh.system_version is None) == any(matches(row[2], "$SYS/x") for row in rows)
+        assert (fresh.system_version is None) == any(
+            matches(row[2], system) for row in rows for system in ("$SYS/x", "$tenant/t/$SYS/x")
+        )
         before = fresh.header(topic, qos)  # Cached matches must not outlive the next step.
         assert before == (routes_header(now) if (now := fresh.match(topic, qos)) else None)
     hits = {RouteHit(filter, node, kind) for _, _, filter, node, kind in rows}

@@ -20,6 +20,19 @@ MAIN_FEATURES = (
     "tests/live/test_wills.py::test_will_publication_depends_on_how_the_connection_ends",
 )
 CONTRACT = "tests/simulation/kafka/test_contract.py"
+OUTSIDE_TENANTS = (
+    "tests/live/failures",  # The seeds have tenants under faults.
+    # A tenant cannot read $SYS, and the prefix would make the longest topic too long.
+    "tests/live/test_broker_topics.py",
+    "tests/live/test_system_topics.py",
+    "tests/live/test_large_messages.py::test_maximum_length_topics_are_delivered",
+    # These create or read Kafka topics and records by the client's own names.
+    "tests/live/test_applications.py::test_messages_are_stored_in_the_application_topic",
+    "tests/live/test_applications.py::test_applications_share_a_subscription",
+    "tests/live/test_leaving_shares.py",
+    "tests/live/test_persistent_sessions.py::test_the_session_expires",
+    "tests/live/test_retained.py::test_a_slow_client_gets_more_retained_messages_than_its_queue_limit",
+)
 _PASSED = "PASSED "
 _OPTIONS = ("--tb=short", "--maxfail=5", "-rap", "--timeout=0")
 """The calling test has the time limit."""
@@ -61,3 +74,11 @@ def test_every_live_test_passes_on_the_simulation_or_runs_on_a_real_stack(pytest
     simulated = passed_on_the_simulation(root, *modules)
     assert simulated
     assert collected(root, *modules, "--real-stack") == simulated | collected(root, *modules)
+
+
+@pytest.mark.simulation
+def test_the_protocol_is_the_same_under_a_mount_point(pytestconfig):
+    others = [f"--deselect={test}" for test in OUTSIDE_TENANTS]
+    passed = passed_on_the_simulation(pytestconfig.rootpath, "tests/live", "--mount-point=acme", *others)
+    for wanted in MAIN_FEATURES:
+        assert any(test.startswith(wanted) for test in passed), wanted

@@ -4,10 +4,18 @@ Each removes a mechanism that enforces an invariant of docs/development/architec
 finds one, the clients, the faults or the verdict lack something: add that, and keep the planted fault.
 """
 
-from tests.simulation.planted import drops, persistence, publishing, retained, sessions, subscriptions
+from tests.simulation.planted import (
+    drops,
+    persistence,
+    publishing,
+    retained,
+    sessions,
+    subscriptions,
+    tenants,
+)
 
 PLANTED = {
     name: fault
-    for subject in (publishing, subscriptions, persistence, sessions, retained, drops)
+    for subject in (publishing, subscriptions, persistence, sessions, retained, drops, tenants)
     for name, fault in subject.FAULTS.items()
 }
