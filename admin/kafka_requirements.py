@@ -89,7 +89,7 @@ def cluster_problems(admin: TopicAdmin, names: KafkaTopics, topics: Sequence[Kaf
         yield from too_few_brokers
     elif (error := transaction_error(admin.connection, f"{names.prefix}.")) and not is_denied(error):
         yield f"Transactions: none can begin ({error.str()}): check transaction.max.timeout.ms and the brokers' logs."
-    if any(one.get("log.cleaner.enable") == "false" for one in settings):
+    if any(broker.get("log.cleaner.enable") == "false" for broker in settings):
         yield "Compaction: the log cleaner is off, so state would grow without end: set log.cleaner.enable=true."
     yield from _of_topic_ids(admin.connection, admin.names(f"{names.prefix}.") or admin.names())
     missing = [topic for topic in topics if topic.name not in present]
@@ -105,8 +105,8 @@ def access_warnings(admin: TopicAdmin, names: KafkaTopics) -> Iterator[str]:
         missing += missing_group_acls(connection, [sessions_group(names.prefix), READER_GROUP])
         missing += missing_transaction_acls(connection, [f"{names.prefix}."])
     by_kind: dict[str, list[str]] = defaultdict(list)
-    for one in missing:
-        by_kind[" ".join(one.split()[:3])].append(one)
+    for request in missing:
+        by_kind[" ".join(request.split()[:3])].append(request)
     for first, *more in by_kind.values():
         others = f" and {len(more)} more" if more else ""
         yield f"Permissions: this user lacks {first}{others}: if the components log in with it, see docs/kafka.md#acls."
@@ -114,7 +114,7 @@ def access_warnings(admin: TopicAdmin, names: KafkaTopics) -> Iterator[str]:
 
 def _of_internal_topics(settings: Sequence[Mapping[str, str]], present: Container[str]) -> Iterator[str]:
     for topic, (feature, name) in _INTERNAL_TOPICS.items():
-        wanted = max((int(one.get(name, 1)) for one in settings), default=0)
+        wanted = max((int(broker.get(name, 1)) for broker in settings), default=0)
         if wanted > len(settings) and topic not in present:
             yield f"{feature}: {name} is {wanted}, which exceeds the number of brokers: add brokers, or lower it."
 
@@ -134,7 +134,7 @@ def _of_new_topics(admin: TopicAdmin, names: KafkaTopics, missing: Sequence[Kafk
     pairs = sorted({pair for topic in missing for pair in topic.config.items()})
     trials = [{}, *({name: value} for name, value in pairs)] if missing else []
     errors = admin.creation_errors(
-        [KafkaTopic(f"{names.prefix}.check.{n}", 1, one) for n, one in enumerate(trials)]
+        [KafkaTopic(f"{names.prefix}.check.{n}", 1, trial) for n, trial in enumerate(trials)]
     )
     if errors and errors[0]:
         yield f"Topics: none can be created ({errors[0]}): check this user's Create permission and the brokers."
@@ -151,7 +151,9 @@ def _of_new_topics(admin: TopicAdmin, names: KafkaTopics, missing: Sequence[Kafk
 
 def _of_timestamps(settings: Sequence[Mapping[str, str]], topics: Sequence[KafkaTopic]) -> Iterator[str]:
     for name in _TIME_LIMITS:
-        limit = min((int(one[f"log.{name}"]) for one in settings if f"log.{name}" in one), default=math.inf)
+        limit = min(
+            (int(broker[f"log.{name}"]) for broker in settings if f"log.{name}" in broker), default=math.inf
+        )
         if limit < _SHORTEST_TIME_LIMIT_MS and not all(name in topic.config for topic in topics):
             yield (
                 f"Timestamps: log.{name} is {limit}, so records would be rejected after an outage or from a machine"

@@ -65,7 +65,7 @@ def compare(
     """
     start = names.application_share_prefix
     in_kafka = {topic.name: topic.partitions for topic in topics}
-    in_database = {names.application_share(one.filter): one for one in stored}
+    in_database = {names.application_share(subscription.filter): subscription for subscription in stored}
     found = []
     for topic in sorted(in_kafka.keys() | in_database.keys()):
         entity = in_database.get(topic)
@@ -141,7 +141,7 @@ class ShareEntities:
         """
         wanted = self._topic(filter, partitions or DEFAULT_PARTITIONS)
         if self.stored is not None and partitions is None:
-            known = {one.filter: one.partitions for one in self.stored.list()}
+            known = {subscription.filter: subscription.partitions for subscription in self.stored.list()}
             wanted = self._topic(filter, known.get(filter, wanted.partitions))
         self._create_topics([wanted])
         present = next(iter(self.administration.existing([wanted.name])), wanted)
@@ -150,16 +150,20 @@ class ShareEntities:
 
     def reconcile(self) -> Reconciliation:
         """Reconcile Kafka and the database without deleting anything."""
-        differing = [one for one in self.list() if one.difference]
-        made = [one for one in differing if one.in_kafka is None and one.filter is not None]
-        self._create_topics([self._topic(one.filter or "", one.partitions) for one in made])
-        stored = [one for one in differing if one.filter is not None and one.in_database != one.partitions]
-        for one in stored:
-            self._store(one.filter or "", one.partitions)
+        differing = [entity for entity in self.list() if entity.difference]
+        made = [entity for entity in differing if entity.in_kafka is None and entity.filter is not None]
+        self._create_topics([self._topic(entity.filter or "", entity.partitions) for entity in made])
+        stored = [
+            entity
+            for entity in differing
+            if entity.filter is not None and entity.in_database != entity.partitions
+        ]
+        for subscription in stored:
+            self._store(subscription.filter or "", subscription.partitions)
         return Reconciliation(
-            [one.filter or "" for one in made],
-            [one.filter or "" for one in stored],
-            [one.topic for one in differing if one.filter is None],
+            [entity.filter or "" for entity in made],
+            [subscription.filter or "" for subscription in stored],
+            [entity.topic for entity in differing if entity.filter is None],
         )
 
     def remove(self, filter: str) -> str | None:
@@ -204,7 +208,7 @@ class ShareEntities:
         from identity.shared_subscriptions import SharedSubscription
 
         entity = SharedSubscription(filter, partitions)
-        known = {one.filter: one for one in self.stored.list()}.get(filter)
+        known = {subscription.filter: subscription for subscription in self.stored.list()}.get(filter)
         if known == entity:
             return
         self.stored.put(entity)

@@ -45,11 +45,11 @@ def obstacle(audit: TopicAudit, difference: Difference) -> str | None:
 def retention_effects(names: KafkaTopics, changes: Iterable[Difference]) -> list[str]:
     """What a new retention of messages means for clients, if the changes have one."""
     return [
-        f"Kafka will keep messages for {duration(int(one.wanted) / 1_000)}. What a topic no longer has cannot be"
+        f"Kafka will keep messages for {duration(int(change.wanted) / 1_000)}. What a topic no longer has cannot be"
         " replayed, and is lost to APPLICATIONs, integrations and sinks that have not read it. The queues of DEVICEs"
         " stay in the session store."
-        for one in changes
-        if (one.topic, one.setting) == (names.publishes, RETENTION) and one.wanted.isdecimal()
+        for change in changes
+        if (change.topic, change.setting) == (names.publishes, RETENTION) and change.wanted.isdecimal()
     ]
 
 
@@ -75,7 +75,9 @@ def plan_replicas(audit: TopicAudit, brokers: Sequence[Broker]) -> Assignments:
         while len(replicas) < audit.replication:
             racks = Counter(broker.rack for broker in brokers if broker.id in replicas)
             *_, chosen = min(
-                (racks[one.rack], load[one.id], one.id) for one in brokers if one.id not in replicas
+                (racks[broker.rack], load[broker.id], broker.id)
+                for broker in brokers
+                if broker.id not in replicas
             )
             replicas.append(chosen)
             load[chosen] += 1
@@ -86,11 +88,18 @@ def repair_topics(
     admin: TopicAdmin, audit: TopicAudit, differences: Sequence[Difference], replicas: Assignments
 ) -> None:
     """Apply the changes, and wait until Kafka has copied the data to new replicas. Safe to interrupt and repeat."""
-    topics = counted(len({one.topic for one in differences}), "Kafka topic")
+    topics = counted(len({difference.topic for difference in differences}), "Kafka topic")
     with recorded(f"Repaired {topics}", changes=differences), admin_errors():
-        apply_settings(admin, (one for one in differences if one.setting not in (REPLICATION, MIN_IN_SYNC)))
+        apply_settings(
+            admin,
+            (
+                difference
+                for difference in differences
+                if difference.setting not in (REPLICATION, MIN_IN_SYNC)
+            ),
+        )
         admin.reassign(replicas)
-        in_sync = [one for one in differences if one.setting == MIN_IN_SYNC]
+        in_sync = [difference for difference in differences if difference.setting == MIN_IN_SYNC]
         if replicas or in_sync:
             admin.await_reassignments(audit.found.keys())
         # Last, because Kafka rejects writes while fewer replicas than this are in sync.

@@ -32,10 +32,14 @@ def parse_configured(
     words = list(sys.argv[1:] if arguments is None else arguments)
     flags = {action.dest: action.option_strings[-1] for action in parser._actions if action.nargs != 0}
     shared = {
-        name: one for name, one in {**startup.SHARED_FLAGS, **(variables or {})}.items() if name in flags
+        name: variable
+        for name, variable in {**startup.SHARED_FLAGS, **(variables or {})}.items()
+        if name in flags
     }
     own = flags.keys() - shared.keys() if table else set()
-    repeatable = own & {one.dest for one in parser._actions if isinstance(one, argparse._AppendAction)}
+    repeatable = own & {
+        action.dest for action in parser._actions if isinstance(action, argparse._AppendAction)
+    }
     early = argparse.ArgumentParser(parser.prog, add_help=False)
     for each in (early, parser):
         each.add_argument("--config", type=Path, metavar="FILE", help=FILE_HELP)

@@ -25,9 +25,9 @@ def masked(value: Any, *, is_secret: bool = False) -> Any:
         except (ValueError, RecursionError):
             return MASK
     if isinstance(value, dict):
-        return {name: masked(one, is_secret=_looks_secret(name, one)) for name, one in value.items()}
+        return {name: masked(inner, is_secret=_looks_secret(name, inner)) for name, inner in value.items()}
     if isinstance(value, list | tuple):
-        return [masked(one) for one in value]
+        return [masked(inner) for inner in value]
     return _masked_url(value) if isinstance(value, str) else value
 
 

@@ -127,7 +127,7 @@ class Section(BaseSettings):
     @classmethod
     def _declared(cls, name: str) -> Setting:
         field = cls.model_fields[name]
-        env = next((one for one in field.metadata if isinstance(one, Env)), Env())
+        env = next((annotation for annotation in field.metadata if isinstance(annotation, Env)), Env())
         return Setting(
             variable=env.variable or f"{cls.model_config['env_prefix']}{name.upper()}",
             key=env.key or f"{cls.table}.{name}".lstrip("."),
@@ -163,8 +163,10 @@ class Section(BaseSettings):
             return cls(**flags)
         except ValidationError as error:
             names = {
-                name: name if name in flags else alias_in_use(one.variable, environment()) or one.written_as()
-                for name, one in cls.settings().items()
+                name: name
+                if name in flags
+                else alias_in_use(setting.variable, environment()) or setting.written_as()
+                for name, setting in cls.settings().items()
             }
             raise ConfigurationError(f"Invalid setting: {describe_errors(error, names)}.") from None
 

@@ -39,7 +39,7 @@ def load_configuration(file: Path | None, flags: Mapping[str, Collection[str]]) 
 
 def reject_fatal(unknown: Iterable[UnknownName]) -> None:
     """Raise ConfigurationError if a security setting is misspelt."""
-    if fatal := " ".join(str(one) for one in unknown if one.is_fatal):
+    if fatal := " ".join(str(unknown_name) for unknown_name in unknown if unknown_name.is_fatal):
         raise ConfigurationError(
             f"{fatal} A misspelt security setting prevents start-up: correct or remove it."
         )
@@ -51,10 +51,10 @@ def warn_unknown(unknown: Iterable[UnknownName], log_format: str | None = None) 
     handler.setFormatter(formatter(LogFormat.JSON if str(log_format).lower() == "json" else LogFormat.TEXT))
     log = logging.Logger("configuration")
     log.addHandler(handler)
-    for one in unknown:
-        if one not in _warned:
-            _warned.add(one)
-            log.warning("%s", one)
+    for unknown_name in unknown:
+        if unknown_name not in _warned:
+            _warned.add(unknown_name)
+            log.warning("%s", unknown_name)
 
 
 def configured_text(variable: str) -> str | None:
@@ -91,8 +91,8 @@ def configured_flag(table: str, name: str, *, repeatable: bool = False) -> list[
     if (value := file_table(table).get(name)) is None:
         return []
     values = value if repeatable and isinstance(value, list) else [value]
-    if any(isinstance(one, dict | list) for one in values):
+    if any(isinstance(element, dict | list) for element in values):
         raise ConfigurationError(
             f"{table}.{name} in {file_path()} takes a single value: remove the brackets."
         )
-    return [str(one) for one in values]
+    return [str(element) for element in values]

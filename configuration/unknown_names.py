@@ -64,7 +64,7 @@ class _Candidate:
     spellings: tuple[str, ...]
 
     def similarity(self, written: Iterable[str]) -> float:
-        return max(_similarity(one, other) for one in written for other in self.spellings)
+        return max(_similarity(spelling, other) for spelling in written for other in self.spellings)
 
 
 def unknown_names(flags: Mapping[str, Collection[str]]) -> list[UnknownName]:
@@ -98,8 +98,8 @@ def _check_variable(name: str) -> UnknownName | None:
 
 @cache
 def _nearest_variable(name: str) -> _Candidate | None:
-    near = [one for one in _variables() if _is_nearly(name, one.name)]
-    return max(near, key=lambda one: _similarity(name, one.name), default=None)
+    near = [variable for variable in _variables() if _is_nearly(name, variable.name)]
+    return max(near, key=lambda variable: _similarity(name, variable.name), default=None)
 
 
 def _unknown_keys(table: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
@@ -129,7 +129,9 @@ def _judge(
     name: str, place: str, written: list[str], candidates: list[_Candidate], is_own: bool
 ) -> UnknownName:
     def closest(among: Iterable[_Candidate]) -> _Candidate:
-        return max(among, key=lambda one: (one.similarity(written), _similarity(name, one.name)))
+        return max(
+            among, key=lambda variable: (variable.similarity(written), _similarity(name, variable.name))
+        )
 
     best = closest(candidates)
     if best.similarity(written) >= _NEAR and best.security:
@@ -137,7 +139,9 @@ def _judge(
     if is_own and any(map(_SECURITY_WORD.fullmatch, _words(name))):
         # No typo but a guess, such as allow_anonymous or SLUICEMQ_KAFKA_SASL_PASSWORD.
         subject = next((word for word in _SUBJECTS if word in _words(name)), "PROVIDERS")
-        related = (one for one in candidates if one.security and subject in _words(one.name))
+        related = (
+            variable for variable in candidates if variable.security and subject in _words(variable.name)
+        )
         return UnknownName(name, place, closest(related).name, is_fatal=True)
     return UnknownName(name, place, best.name if best.similarity(written) >= _NEAR else None)
 
@@ -152,8 +156,8 @@ def _variables() -> list[_Candidate]:
         for name in OTHER_VARIABLES
     ]
     return others + [
-        _Candidate(name, one.security, (_stem(name), one.key.removeprefix("gateway.")))
-        for name, one in SETTINGS.items()
+        _Candidate(name, setting.security, (_stem(name), setting.key.removeprefix("gateway.")))
+        for name, setting in SETTINGS.items()
     ]
 
 
@@ -161,17 +165,17 @@ def _variables() -> list[_Candidate]:
 def _keys() -> list[_Candidate]:
     return [
         _Candidate(
-            one.key if "." in one.key else f"{one.key} (above the first table)",
-            one.security,
+            setting.key if "." in setting.key else f"{setting.key} (above the first table)",
+            setting.security,
             (
                 name,
                 _stem(name),
-                one.key.removeprefix("gateway."),
-                one.key.split(".", 1)[-1],
+                setting.key.removeprefix("gateway."),
+                setting.key.split(".", 1)[-1],
                 _MOSQUITTO_KEYS.get(name, name),
             ),
         )
-        for name, one in SETTINGS.items()
+        for name, setting in SETTINGS.items()
     ]
 
 
@@ -185,8 +189,8 @@ def _words(name: str) -> tuple[str, ...]:
 
 
 @cache
-def _similarity(one: str, other: str) -> float:
-    return SequenceMatcher(None, "".join(_words(one)), "".join(_words(other))).ratio()
+def _similarity(name: str, other: str) -> float:
+    return SequenceMatcher(None, "".join(_words(name)), "".join(_words(other))).ratio()
 
 
 def _is_nearly(name: str, variable: str) -> bool:

@@ -87,10 +87,10 @@ def with_returned(
 ) -> Progress:
     """The progress after some messages have returned. Their groups have no others in `covered`, except for `kept`."""
     if sum(end - start for start, end in _pairs(progress.acked)) + len(returned) <= MOST_LISTED:
-        return with_completed(progress, (one.offset for one in returned))
+        return with_completed(progress, (message.offset for message in returned))
     spans = list(progress.returned)
-    for group in sorted({one.filter for one in returned}):
-        gaps = ranges_of(one.offset for one in kept if one.filter == group)
+    for group in sorted({message.filter for message in returned}):
+        gaps = ranges_of(message.offset for message in kept if message.filter == group)
         spans += (Span(group, *pair) for pair in _pairs((covered.start, *gaps, covered.stop)))
     joined = (Span(group, *pair) for group, bounds in _by_group(spans).items() for pair in _pairs(bounds))
     return replace(progress, returned=tuple(joined))
@@ -102,7 +102,11 @@ def updated(stored: Progress, reported: Progress) -> Progress:
     if floor < stored.floor or not (stored.acked or stored.returned):  # the former: the topic was recreated
         return reported
     acked = _union((max(start, floor), end) for start, end in _pairs((*stored.acked, *reported.acked)))
-    return replace(reported, acked=acked, returned=tuple(one for one in stored.returned if one.end > floor))
+    return replace(
+        reported,
+        acked=acked,
+        returned=tuple(returned_range for returned_range in stored.returned if returned_range.end > floor),
+    )
 
 
 def _by_group(spans: Iterable[Span]) -> dict[str, tuple[int, ...]]:

@@ -81,8 +81,8 @@ class RecordedSettings:
 
     def get(self, name: str) -> RecordedSetting | None:
         """The record that counts; None if there is none."""
-        records = [one for one in list(self._records.values()) if one.name == name]
-        return max(records, key=lambda one: one.revision, default=None)  # the first of equals
+        records = [record for record in list(self._records.values()) if record.name == name]
+        return max(records, key=lambda record: record.revision, default=None)  # the first of equals
 
 
 def shortened(value: str) -> str:

@@ -73,7 +73,7 @@ class OrderingRules:
         """Read a record's value; raises `RecordError` if it is malformed."""
         try:
             match json.loads(value):
-                case {"rules": list(patterns)} if all(isinstance(one, str) for one in patterns):
+                case {"rules": list(patterns)} if all(isinstance(pattern, str) for pattern in patterns):
                     return cls(tuple(patterns))
         except (ValueError, ContractError) as error:
             raise RecordError(str(error)) from None

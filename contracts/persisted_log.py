@@ -117,7 +117,10 @@ class Repeats:
             for group, clients in sorted(groups.items()):
                 earlier = {client_id: seen[client_id] for client_id in seen.keys() & clients}
                 seen |= dict.fromkeys(sorted(clients), {name: [group]})  # noqa: RUF024 - lines are never changed
-                seen |= {one: line | {name: [*line.get(name, ()), group]} for one, line in earlier.items()}
+                seen |= {
+                    client_id: line | {name: [*line.get(name, ()), group]}
+                    for client_id, line in earlier.items()
+                }
         marks = {str(source): offset for source, offset in sorted(self._highest.items())}
         return json_text.encode({"marks": marks, "seen": dict(sorted(seen.items()))}).decode()
 
@@ -379,7 +382,9 @@ class PartitionBatch:
         state = _SPLIT_REPEATS.decode(self.position.repeats)
         before = _SPLIT_REPEATS.decode(self.expected.repeats).seen if self.expected else {}
         changed = {
-            one: str(line, "utf-8") for one, line in state.seen.items() if before.pop(one, None) != line
+            client_id: str(line, "utf-8")
+            for client_id, line in state.seen.items()
+            if before.pop(client_id, None) != line
         }
         return str(state.marks, "utf-8"), changed, list(before)
 

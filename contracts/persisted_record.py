@@ -138,7 +138,7 @@ def memory_of(records: Sequence[Message | Event]) -> int:
     """About the memory of one decoded record, for one or more of its clients."""
     if isinstance(first := records[0], Message):
         return first.memory_bytes + RECIPIENT_BYTES * (len(records) - 1)
-    offsets = sum(len(one.offsets) for one in records if isinstance(one, Event))
+    offsets = sum(len(event.offsets) for event in records if isinstance(event, Event))
     return RECIPIENT_BYTES * len(records) + _OFFSET_BYTES * offsets
 
 
@@ -237,7 +237,7 @@ def decode_all(
     digest = digest_of(first.value) if len(first.value) >= SMALLEST_PAYLOAD else b""
     first = replace(with_digest(first, digest), is_listed=True)
     others = clients[1:] if wanted is None else filter(wanted.__contains__, clients[1:])
-    return [first, *(replace(first, client_id=one) for one in others)]
+    return [first, *(replace(first, client_id=client_id) for client_id in others)]
 
 
 def with_digest(message: Message, digest: bytes) -> Message:

@@ -130,13 +130,15 @@ def routes_header(routes: Sequence[RouteHit]) -> tuple[str, bytes]:
 
 def routes_version_header(positions: Mapping[int, int]) -> tuple[str, bytes]:
     """Says how far each partition of the subscription log had been read when a message got its routes."""
-    return ROUTES_VERSION, b",".join(b"%d" % positions.get(one, 0) for one in range(max(positions) + 1))
+    return ROUTES_VERSION, b",".join(
+        b"%d" % positions.get(partition, 0) for partition in range(max(positions) + 1)
+    )
 
 
 def routes_version(headers: Sequence[tuple[str, bytes | None]]) -> list[int] | None:
     """The offsets of `routes_version_header`; None without a valid one. The coordinator's is the last."""
     try:
-        return [int(one) for one in (h.first(reversed(headers), ROUTES_VERSION) or b"").split(b",")]
+        return [int(offset) for offset in (h.first(reversed(headers), ROUTES_VERSION) or b"").split(b",")]
     except ValueError:
         return None
 

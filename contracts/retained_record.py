@@ -59,7 +59,7 @@ class RetainedRecord:
 
 def subscriptions_header(positions: Mapping[int, int]) -> tuple[str, bytes]:
     """The `subscriptions-read` header for these offsets."""
-    return SUBSCRIPTIONS_READ, ",".join(str(positions[one]) for one in sorted(positions)).encode()
+    return SUBSCRIPTIONS_READ, ",".join(str(positions[partition]) for partition in sorted(positions)).encode()
 
 
 def id_header(partition: int, offset: int) -> tuple[str, bytes]:

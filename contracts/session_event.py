@@ -268,7 +268,7 @@ class SharesDeclined:
     offsets: tuple[int, ...]
 
     def __post_init__(self) -> None:
-        if len(self.offsets) > MOST_DECLINED or not all(0 <= one < 1 << 62 for one in self.offsets):
+        if len(self.offsets) > MOST_DECLINED or not all(0 <= offset < 1 << 62 for offset in self.offsets):
             raise ContractError(f"a node can decline up to {MOST_DECLINED} Kafka offsets at once")
 
 
@@ -296,12 +296,12 @@ class CommandGiven:
     def __post_init__(self) -> None:
         if not self.subscriptions and not self.filters and self.action == CHANGE:
             raise ContractError("a change names neither subscriptions nor filters: give at least one")
-        for filter in (*self.filters, *(one.filter for one in self.subscriptions)):
+        for filter in (*self.filters, *(subscription.filter for subscription in self.subscriptions)):
             validate_filter(filter)
-        for one in self.subscriptions:
-            if not (0 <= one.qos <= 2 and 0 <= one.retain_handling <= 2):
+        for subscription in self.subscriptions:
+            if not (0 <= subscription.qos <= 2 and 0 <= subscription.retain_handling <= 2):
                 raise ContractError(
-                    f"subscription to {one.filter[:80]!r}: QoS and retain handling must be 0 to 2"
+                    f"subscription to {subscription.filter[:80]!r}: QoS and retain handling must be 0 to 2"
                 )
 
 

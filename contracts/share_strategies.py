@@ -81,7 +81,9 @@ class RoundRobin(Strategy):
     def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:
         index = self._index
         if index >= len(candidates) or candidates[index].client_id != self._last:
-            index = next((n for n, one in enumerate(candidates) if one.client_id == self._last), -1)
+            index = next(
+                (n for n, candidate in enumerate(candidates) if candidate.client_id == self._last), -1
+            )
         self._index = (index + 1) % len(candidates)
         chosen = candidates[self._index]
         self._last = chosen.client_id

@@ -38,7 +38,9 @@ MEMBER = h.MEMBER
 _SEPARATOR = "\0"
 _MOST_DIGITS = 20
 _CONNECTION_HEADERS = (h.CLIENT_ID, h.NODE, h.PROTOCOL)
-_QOS: dict[tuple[str, bytes | None], int] = {one: qos for qos, one in enumerate(publish_record.QOS_HEADERS)}
+_QOS: dict[tuple[str, bytes | None], int] = {
+    header: qos for qos, header in enumerate(publish_record.QOS_HEADERS)
+}
 
 RecordHeaders = Sequence[tuple[str, bytes | None]]
 

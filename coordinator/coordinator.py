@@ -169,7 +169,7 @@ class Coordinator:
     async def _stop_writers(self) -> None:
         """All at once, because each may have to wait for a poll."""
         others = (self.delayed, self.forwarding, self.retained, self.publishing, self._monitoring)
-        await asyncio.gather(asyncio.to_thread(self.intake.stop), *(one.stop() for one in others))
+        await asyncio.gather(asyncio.to_thread(self.intake.stop), *(service.stop() for service in others))
         await self.application_shares.stop()
 
     async def _check_offsets(self, used: set[UsedOffset]) -> None:

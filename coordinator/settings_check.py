@@ -29,7 +29,10 @@ class SettingsCheck:
         self.store_id: str | None = None
         """As in `GatewayState`."""
         self._requests: RetriedBatches[_Request] = RetriedBatches(
-            self._answer, lambda one: not one[0].is_closed, (KafkaIOError,), "the settings for %d edges"
+            self._answer,
+            lambda request: not request[0].is_closed,
+            (KafkaIOError,),
+            "the settings for %d edges",
         )
         context.services.on_query(CheckSettings, lambda *request: self._requests.add(request))
 

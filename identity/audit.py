@@ -106,12 +106,12 @@ class AuditTrail:
 def _bounded(value: Any) -> Any:
     """A value for JSON, of limited size. A URL loses its login and its options, where secrets may be."""
     if is_dataclass(value):
-        value = {one.name: getattr(value, one.name) for one in fields(value) if one.repr}
+        value = {field.name: getattr(value, field.name) for field in fields(value) if field.repr}
     if isinstance(value, Mapping):
-        return {_storable(str(name)): _bounded(one) for name, one in list(value.items())[:MOST_ITEMS]}
+        return {_storable(str(name)): _bounded(inner) for name, inner in list(value.items())[:MOST_ITEMS]}
     if isinstance(value, list | tuple):
         more = [f"… {len(value) - MOST_ITEMS} more"] if len(value) > MOST_ITEMS else []
-        return [_bounded(one) for one in value[:MOST_ITEMS]] + more
+        return [_bounded(inner) for inner in value[:MOST_ITEMS]] + more
     if value is None or isinstance(value, int) or (isinstance(value, float) and math.isfinite(value)):
         return value
     text = str(value)

@@ -159,20 +159,21 @@ def _check_confinement(credentials: Credentials) -> None:
         raise InvalidError(f"the client id {client_id!r} lacks the prefix {prefix!r}: change one of them")
 
 
-def public_fields(one: Credentials) -> dict[str, Any]:
+def public_fields(credentials: Credentials) -> dict[str, Any]:
     """All but the secrets, as JSON values with the names of the HTTP API."""
     return {
-        "name": one.name,
-        "kind": one.kind,
-        "client_type": one.client_type,
-        **{name: getattr(one, name, None) for name in ("client_id", "username", "common_name")},
-        "is_pattern": isinstance(one, X509Credentials) and one.is_pattern,
-        "has_password": isinstance(one, ScramCredentials) or bool(getattr(one, "password_hash", None)),
-        "rules": {"publish": one.rules.publish, "subscribe": one.rules.subscribe},
-        "enabled": one.is_enabled,
-        "limits": {name: getattr(one.limits, name) for name in LABELS},
-        "mount_point": one.mount_point or None,
-        "client_id_prefix": one.client_id_prefix or None,
+        "name": credentials.name,
+        "kind": credentials.kind,
+        "client_type": credentials.client_type,
+        **{name: getattr(credentials, name, None) for name in ("client_id", "username", "common_name")},
+        "is_pattern": isinstance(credentials, X509Credentials) and credentials.is_pattern,
+        "has_password": isinstance(credentials, ScramCredentials)
+        or bool(getattr(credentials, "password_hash", None)),
+        "rules": {"publish": credentials.rules.publish, "subscribe": credentials.rules.subscribe},
+        "enabled": credentials.is_enabled,
+        "limits": {name: getattr(credentials.limits, name) for name in LABELS},
+        "mount_point": credentials.mount_point or None,
+        "client_id_prefix": credentials.client_id_prefix or None,
     }
 
 

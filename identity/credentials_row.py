@@ -141,8 +141,13 @@ def encode_verifiers(verifiers: Mapping[str, ScramVerifier]) -> str:
     """SCRAM verifiers as JSON."""
     return json.dumps(
         {
-            mechanism: [one.iterations, one.salt.hex(), one.stored_key.hex(), one.server_key.hex()]
-            for mechanism, one in verifiers.items()
+            mechanism: [
+                verifier.iterations,
+                verifier.salt.hex(),
+                verifier.stored_key.hex(),
+                verifier.server_key.hex(),
+            ]
+            for mechanism, verifier in verifiers.items()
         }
     )
 

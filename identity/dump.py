@@ -57,7 +57,7 @@ def load_rows(database: Database, rows: Iterable[Row]) -> None:
                 if name not in _TABLES or not batch[0].keys() <= set(_TABLES[name].columns.keys()):
                     raise InvalidError(f"the saved table {name} is of a newer release: upgrade SluiceMQ")
                 if name == _AUDIT:
-                    session.execute(delete(AuditRow).where(AuditRow.id.in_([one["id"] for one in batch])))
+                    session.execute(delete(AuditRow).where(AuditRow.id.in_([row["id"] for row in batch])))
                 session.execute(insert(_TABLES[name]), batch)
         if session.get_bind().dialect.name == "postgresql":  # whose sequences ignore the ids that are given
             for name, table in _TABLES.items():
@@ -76,7 +76,9 @@ def _is_unused(connection: Connection) -> bool:
 def _digest(rows: Iterable[Row]) -> int:
     """A sum of hashes, because each server returns rows in its own order. A column added since is null."""
     texts = (
-        json.dumps([table, {name: one for name, one in values.items() if one is not None}], sort_keys=True)
+        json.dumps(
+            [table, {name: value for name, value in values.items() if value is not None}], sort_keys=True
+        )
         for table, values in rows
         if table not in _FILLED_BY_ITSELF
     )

@@ -29,6 +29,6 @@ def delete_expired(
     if not (oldest := session.execute(expired.order_by(expires_at).limit(MOST_ROWS)).all()):
         return  # spares the next query, which has no index
     witness_ms = session.scalar(select(func.max(created_at)).where(created_at <= now_ms - WITNESS_AGE_MS))
-    if keys := [one for one, at_ms in oldest if at_ms <= (witness_ms or 0)]:
+    if keys := [expired_key for expired_key, at_ms in oldest if at_ms <= (witness_ms or 0)]:
         count = delete_rows(session, delete(key.class_).where(key.in_(keys)))
         log.info("Deleted %d expired rows of %s", count, key.class_.__tablename__)

@@ -102,6 +102,6 @@ def check_choices(choices: ProviderChoices, lookup: CredentialsLookup, also: Ite
 def _of_type(settings: type[ProviderSettings], kind: type[Any]) -> frozenset[str]:
     return frozenset(
         name
-        for name, one in settings.model_fields.items()
-        if kind in (one.annotation, *get_args(one.annotation))
+        for name, field in settings.model_fields.items()
+        if kind in (field.annotation, *get_args(field.annotation))
     )

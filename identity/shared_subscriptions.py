@@ -58,9 +58,11 @@ class SharedSubscriptions:
                         filter_key=key, filter=subscription.filter, partitions=subscription.partitions
                     )
                 )
-        for one in subscriptions:
+        for stored in subscriptions:
             record_change(
-                f"Stored the shared subscription {one.filter}", filter=one.filter, partitions=one.partitions
+                f"Stored the shared subscription {stored.filter}",
+                filter=stored.filter,
+                partitions=stored.partitions,
             )
 
     def remove(self, filter: str) -> None:

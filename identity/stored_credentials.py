@@ -69,7 +69,9 @@ class StoredCredentials:
         # With no match, the outer join returns one row that has only the revision.
         found = {row.lookup_key: read(row) for row in rows if row.lookup_key is not None}
         ordered = [found[key] for key in keys if key in found]
-        return rows[0].of_all, [one for one in ordered if isinstance(one, BasicCredentials)]
+        return rows[0].of_all, [
+            credentials for credentials in ordered if isinstance(credentials, BasicCredentials)
+        ]
 
     def x509(self) -> Sequence[X509Credentials]:
         """All X.509 credentials: exact names first, then patterns, each sorted by name."""
@@ -77,7 +79,7 @@ class StoredCredentials:
         with self._database.reading() as session:
             rows = session.scalars(query.order_by(CredentialsRow.is_pattern, CredentialsRow.name)).all()
             found = [read(row) for row in rows]
-        return [one for one in found if isinstance(one, X509Credentials)]
+        return [credentials for credentials in found if isinstance(credentials, X509Credentials)]
 
     def scram(self, username: str) -> ScramCredentials | None:
         """A user's SCRAM credentials, if any."""
@@ -222,14 +224,16 @@ class StoredCredentials:
             InvalidError: The new rules are invalid.
             EntryNotFoundError: A name is unknown.
         """
-        changed = self._change(changes, lambda one: replace(one, rules=changes[one.name](one.rules)))
-        for name, one in changed.items():
-            record_change(f"Changed the rules of the credentials {name}", name=name, rules=one.rules)
+        changed = self._change(
+            changes, lambda stored: replace(stored, rules=changes[stored.name](stored.rules))
+        )
+        for name, credentials in changed.items():
+            record_change(f"Changed the rules of the credentials {name}", name=name, rules=credentials.rules)
         return changed
 
     def change_limits(self, name: str, change: Callable[[Limits], Limits]) -> Credentials:
         """Change only the limits. Raises as `change_rules`."""
-        changed = self._change([name], lambda one: replace(one, limits=change(one.limits)))[name]
+        changed = self._change([name], lambda stored: replace(stored, limits=change(stored.limits)))[name]
         record_change(f"Changed the limits of the credentials {name}", name=name, limits=changed.limits)
         return changed
 
@@ -245,7 +249,7 @@ class StoredCredentials:
 
     def set_enabled(self, name: str, is_enabled: bool) -> Credentials:
         """Disable credentials, or enable them again. Raises `EntryNotFoundError`."""
-        changed = self._change([name], lambda one: replace(one, is_enabled=is_enabled))[name]
+        changed = self._change([name], lambda stored: replace(stored, is_enabled=is_enabled))[name]
         record_change(f"{'Enabled' if is_enabled else 'Disabled'} the credentials {name}", name=name)
         return changed
 
@@ -314,17 +318,19 @@ def _named(name: str) -> Select[CredentialsRow]:
 def _write_batch(
     session: Session, batch: Sequence[Credentials], expected: Mapping[str, Credentials], revision: int
 ) -> None:
-    stored = {one.name: before for one in batch if (before := expected.get(one.name))}
+    stored = {credentials.name: before for credentials in batch if (before := expected.get(credentials.name))}
     current = select(CredentialsRow.name, CredentialsRow.revision).where(CredentialsRow.name.in_(stored))
     if {row.name: row.revision for row in session.execute(current)} != {
-        name: one.revision for name, one in stored.items()
+        name: credentials.revision for name, credentials in stored.items()
     }:
         raise _changed_meanwhile()
     if changed := [
-        columns(one, revision) | {"id": stored[one.name].id} for one in batch if one.name in stored
+        columns(credentials, revision) | {"id": stored[credentials.name].id}
+        for credentials in batch
+        if credentials.name in stored
     ]:
         session.execute(update(CredentialsRow), changed)
-    if new := [columns(one, revision) for one in batch if one.name not in stored]:
+    if new := [columns(credentials, revision) for credentials in batch if credentials.name not in stored]:
         session.connection().execute(insert(CredentialsRow), new)
 
 

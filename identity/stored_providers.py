@@ -112,7 +112,7 @@ def _record_differences(before: ProviderChoices, after: ProviderChoices) -> None
         if before.settings.get(name) != after.settings.get(name):
             old, new = before.of(name), after.of(name)
             # Only the names: a URL or a request template may hold a secret too.
-            changed = sorted(one for one in {*old, *new} if old.get(one) != new.get(one))
+            changed = sorted(setting for setting in {*old, *new} if old.get(setting) != new.get(setting))
             verb = "Changed" if name in after.settings else "Deleted"
             record_change(f"{verb} the settings of the provider {name}", name=name, settings=changed)
 

@@ -66,7 +66,7 @@ class BrokerClocks:
                 producer.poll(0)
                 break
         leaders = self._leaders()  # a partition that has moved could give one broker two votes
-        return [one for one in readings if leaders.get(asked[one.broker]) == one.broker]
+        return [reading for reading in readings if leaders.get(asked[reading.broker]) == reading.broker]
 
     def _leaders(self) -> dict[int, int]:
         clients = self._clients
@@ -74,5 +74,5 @@ class BrokerClocks:
         topic = found[self._topic]
         if topic.error is not None:
             raise KafkaException(topic.error)
-        self.count = len({broker for one in topic.partitions.values() for broker in one.replicas})
-        return {number: one.leader for number, one in topic.partitions.items()}
+        self.count = len({broker for partition in topic.partitions.values() for broker in partition.replicas})
+        return {number: partition.leader for number, partition in topic.partitions.items()}

@@ -67,7 +67,9 @@ class KafkaLog:
         with self._lock:
             if now - self._logged_at.get(line, -SUPPRESS_SECONDS) < SUPPRESS_SECONDS:
                 return False
-            self._logged_at = {one: at for one, at in self._logged_at.items() if now - at < SUPPRESS_SECONDS}
+            self._logged_at = {
+                logged: at for logged, at in self._logged_at.items() if now - at < SUPPRESS_SECONDS
+            }
             self._logged_at[line] = now
             return True
 

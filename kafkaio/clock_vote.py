@@ -35,15 +35,18 @@ def confirmed_clock(machine_ms: int, used_ms: int, readings: Sequence[Reading], 
         (used_ms, TOLERANCE_MS, quorum),
         (machine_ms, TOLERANCE_MS, quorum),
         # The latest first: a slow answer makes a clock look early.
-        *((at_ms, TOLERANCE_MS, 2) for at_ms in sorted((one.earliest_ms for one in readings), reverse=True)),
+        *(
+            (at_ms, TOLERANCE_MS, 2)
+            for at_ms in sorted((reading.earliest_ms for reading in readings), reverse=True)
+        ),
     ]
     for at_ms, tolerance_ms, votes in candidates:
-        if sum(abs(one.ahead_of(at_ms)) <= tolerance_ms for one in readings) >= votes:
+        if sum(abs(reading.ahead_of(at_ms)) <= tolerance_ms for reading in readings) >= votes:
             return at_ms + _adjustment_ms(at_ms, readings)
     return None
 
 
 def _adjustment_ms(at_ms: int, readings: Sequence[Reading]) -> int:
     """The median of the brokers' differences. Between two brokers, the clock itself is the third vote."""
-    differences = [one.ahead_of(at_ms) for one in readings]
+    differences = [reading.ahead_of(at_ms) for reading in readings]
     return median_low(differences if len(differences) % 2 else [*differences, 0])

@@ -57,7 +57,7 @@ class ClockWatch:
         """
         wall_clock.set_booted_at(self._used_ms)
         readings, is_confirmed = self._compare()
-        offsets = [one.ahead_of(self._used_ms) for one in readings]
+        offsets = [reading.ahead_of(self._used_ms) for reading in readings]
         if not is_confirmed and offsets and min(map(abs, offsets)) > _CONFLICT_MS:
             raise ClockConflictError(
                 f"The clock of Kafka broker {readings[0].broker} is {_difference(offsets[0])} this machine's, so "
@@ -123,7 +123,7 @@ class ClockWatch:
 
     def _report(self, readings: Sequence[Reading]) -> None:
         offsets = {"this machine": self._machine_ms - self._used_ms}
-        offsets |= {f"Kafka broker {one.broker}": one.ahead_of(self._used_ms) for one in readings}
+        offsets |= {f"Kafka broker {reading.broker}": reading.ahead_of(self._used_ms) for reading in readings}
         known = self._differences.keys()
         self._differences = {who: ms for who, ms in offsets.items() if abs(ms) > TOLERANCE_MS}
         if self._differences.keys() - known and (failure := self.failure()):

@@ -60,7 +60,7 @@ class Destinations:
             return set()
         now = time.monotonic()
         known = self._checked.copy()
-        for name in [name for name, one in known.items() if now - one.at > _REMEMBERED]:
+        for name in [name for name, answer in known.items() if now - answer.at > _REMEMBERED]:
             del known[name]
             self._checked.pop(name, None)
         unavailable = {name for name in doubtful if name in known and not known[name].is_available}
@@ -83,14 +83,18 @@ class Destinations:
 
     def _problems(self, topics: list[KafkaTopic]) -> dict[str, str]:
         only = topics[0].name if len(topics) == 1 else None
-        seconds = _LEADERLESS_LOOKUP if any(one.name in self._cache.names for one in topics) else _LOOKUP
+        seconds = _LEADERLESS_LOOKUP if any(topic.name in self._cache.names for topic in topics) else _LOOKUP
         found = self._clients.topics(only, self._clients.round_trip.limit(seconds))
-        errors = {one.name: problem_of(found[one.name]) if one.name in found else MISSING for one in topics}
-        missing = [one for one in topics if (error := errors[one.name]) and error.code() == MISSING.code()]
+        errors = {
+            topic.name: problem_of(found[topic.name]) if topic.name in found else MISSING for topic in topics
+        }
+        missing = [
+            topic for topic in topics if (error := errors[topic.name]) and error.code() == MISSING.code()
+        ]
         if missing and time.monotonic() >= self._create_at:
             try:
                 create_topics(self._kafka, missing, seconds=_CREATE)
-                errors |= dict.fromkeys(one.name for one in missing)
+                errors |= dict.fromkeys(topic.name for topic in missing)
             except KafkaIOError as failure:
                 log.warning("Cannot recreate Kafka topic %s: %s", missing[0].name, failure)
                 self._create_at = time.monotonic() + _TRUSTED

@@ -348,7 +348,9 @@ class DrainBarrier:
                 raise _MarkerTimeoutError
             if (batch := poll_batch(consumer, 1_000, _POLL_SECONDS)) is not None:
                 # Most records are messages, whose payload is cheaper to test than their headers.
-                expected -= {self._answer(one, generation) for one in batch.records if not one.value()}
+                expected -= {
+                    self._answer(record, generation) for record in batch.records if not record.value()
+                }
         self._unanswered_since = math.inf
 
     def _expected(self, markers: Markers, partitions: Mapping[str, int]) -> set[Answer | None]:

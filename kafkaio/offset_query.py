@@ -64,7 +64,10 @@ class OffsetQuery:
         if self._answers is not None and all(answer.done() for answer in self._answers.values()):
             answers, self._answers = self._answers, None
             try:
-                return {(one.topic, one.partition): self._offset(answer) for one, answer in answers.items()}
+                return {
+                    (partition.topic, partition.partition): self._offset(answer)
+                    for partition, answer in answers.items()
+                }
             except KafkaException as error:
                 self._failed(error.args[0])
         if self._lookup is not None and self._lookup.done():

@@ -51,12 +51,15 @@ class QueryClient:
             found = self._admin.list_topics(only, timeout=seconds)
         finally:
             self._admin.poll(0)  # also logs why connections fail
-        self.brokers, now = {one.id: _address(one) for one in found.brokers.values()}, time.monotonic()
+        self.brokers, now = (
+            {broker.id: _address(broker) for broker in found.brokers.values()},
+            time.monotonic(),
+        )
         for name in self._leaders.copy().keys() - found.topics.keys() if only is None else ():
             self._leaders.pop(name, None)
         for name, topic in found.topics.items():
             partitions = topic.partitions if topic.error is None else {}
-            self._leaders[name] = now, {number: one.leader for number, one in partitions.items()}
+            self._leaders[name] = now, {number: partition.leader for number, partition in partitions.items()}
         return found.topics
 
     def leaders(self, partitions: Collection[Partition]) -> list[int] | None:

@@ -126,9 +126,11 @@ class LogReader:
 
     def _restore(self, consumer: Consumer) -> None:
         if self._starts:
-            consumer.incremental_assign([TopicPartition(*one, start) for one, start in self._starts.items()])
+            consumer.incremental_assign(
+                [TopicPartition(*partition, start) for partition, start in self._starts.items()]
+            )
         if self._paused:
-            consumer.pause([TopicPartition(*one) for one in self._paused])
+            consumer.pause([TopicPartition(*partition) for partition in self._paused])
         self._unanswered = dict.fromkeys(self._unanswered, time.monotonic())
 
     def _read(self, consumer: Consumer) -> None:
@@ -167,8 +169,12 @@ class LogReader:
         return bool(self._starts) and watch.is_lost(consumer, next(iter(self._starts))[0])
 
     def _save_positions(self, consumer: Consumer) -> None:
-        positions = consumer.position([TopicPartition(*one) for one in self._starts])
-        self._starts |= {(one.topic, one.partition): one.offset for one in positions if one.offset >= 0}
+        positions = consumer.position([TopicPartition(*partition) for partition in self._starts])
+        self._starts |= {
+            (position.topic, position.partition): position.offset
+            for position in positions
+            if position.offset >= 0
+        }
 
     def _steps(self, batch: Batch) -> Iterator[None]:
         yield from self._take(batch) or ()
@@ -189,14 +195,14 @@ class LogReader:
         if self._changes.empty():
             return
         changes = [self._changes.get() for _ in range(self._changes.qsize())]
-        for change, run in itertools.groupby(changes, key=lambda one: one[0]):
+        for change, run in itertools.groupby(changes, key=lambda requested: requested[0]):
             getattr(consumer, change.value)([partition for _, partition in run])
-        for change, one in changes:
-            partition = one.topic, one.partition
+        for change, target in changes:
+            partition = target.topic, target.partition
             if change is not Change.RESUME:
                 self._unanswered.pop(partition, None)
             if change is Change.ADD:
-                self._starts[partition] = one.offset
+                self._starts[partition] = target.offset
                 if self._settings["enable.partition.eof"]:
                     self._unanswered[partition] = time.monotonic()
             elif change is Change.REMOVE:

@@ -33,8 +33,8 @@ class Evidence:
     @property
     def has_sink(self) -> bool:
         """Whether a session sink has run."""
-        sinks = (one for one in self._log.reports() if isinstance(one, SinkState))
-        return any(one.name == SESSION_SINK and one.state != "starting" for one in sinks)
+        sinks = (report for report in self._log.reports() if isinstance(report, SinkState))
+        return any(sink.name == SESSION_SINK and sink.state != "starting" for sink in sinks)
 
     @cached_property
     def persisted_ends(self) -> dict[int, int]:

@@ -145,7 +145,7 @@ def create_topics(
         if not wanted:
             return
         like = like or KafkaTopics(min(wanted).partition(".")[0]).publishes
-        replication = min(len(one.replicas) for one in requests.require(like).partitions.values())
+        replication = min(len(partition.replicas) for partition in requests.require(like).partitions.values())
         in_sync = requests.setting([like], MIN_IN_SYNC).get(like)
         if in_sync and ConfigSource(in_sync.source) is ConfigSource.DYNAMIC_TOPIC_CONFIG:
             inherited[MIN_IN_SYNC] = str(in_sync.value)
@@ -232,7 +232,7 @@ class _Requests:
     def existing(self, topics: Collection[str]) -> dict[str, TopicMetadata]:
         with ThreadPoolExecutor(_SINGLE_LOOKUPS, "lookup") as pool:
             answers = pool.map(self._metadata, [None] if len(topics) > _SINGLE_LOOKUPS else topics)
-            return {name: one for found in answers for name, one in found.items() if one.error is None}
+            return {name: topic for found in answers for name, topic in found.items() if topic.error is None}
 
     def setting(self, topics: Collection[str], name: str) -> dict[str, ConfigEntry]:
         """One setting of each topic that exists and may be described."""
@@ -259,7 +259,9 @@ class _Requests:
 
     def create(self, topics: Sequence[KafkaTopic], replication: int) -> None:
         def request(timeout: float) -> None:
-            new = [NewTopic(one.name, one.partitions, replication, config=one.config) for one in topics]
+            new = [
+                NewTopic(topic.name, topic.partitions, replication, config=topic.config) for topic in topics
+            ]
             for name, result in self._clients.admin.create_topics(new, request_timeout=timeout).items():
                 try:
                     result.result()

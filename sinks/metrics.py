@@ -49,15 +49,15 @@ class SinkCollector(Collector):
     @override
     def collect(self) -> Iterator[Metric]:
         for name, help in _COUNTERS.items():
-            yield self._counters(name, help, lambda one, name=name: asdict(one.progress.total)[name])  # type: ignore[misc]
-        yield self._counters("batches", "Batches started.", lambda one: one.progress.all_batches)
+            yield self._counters(name, help, lambda sink, name=name: asdict(sink.progress.total)[name])  # type: ignore[misc]
+        yield self._counters("batches", "Batches started.", lambda sink: sink.progress.all_batches)
         yield self._counters(
-            "query_restarts", "Queries started after the first one.", lambda one: one.restarts
+            "query_restarts", "Queries started after the first one.", lambda sink: sink.restarts
         )
         yield self._counters(
             "deleted_unread",
             "Offsets that retention deleted before they were stored.",
-            lambda one: one.progress.deleted_unread,
+            lambda sink: sink.progress.deleted_unread,
         )
         expired = CounterMetricFamily(
             PREFIX + "expired",

@@ -153,8 +153,8 @@ def run_sinks(
     failure = None
     try:
         _check_access([sink.source for sink in sinks if sink.source])
-        for one in running:
-            one.start_reporting()
+        for started_sink in running:
+            started_sink.start_reporting()
         return 0 if _run_in_spark(name, running, telemetry) else 1
     except Exception as error:
         failure = explain_failure(error)
@@ -165,7 +165,7 @@ def run_sinks(
         return 1
     finally:
         with ThreadPoolExecutor() as pool:  # each may wait for Kafka
-            list(pool.map(lambda one: one.stop_reporting(failure), running))
+            list(pool.map(lambda sink: sink.stop_reporting(failure), running))
 
 
 def _check_access(sources: Sequence[Source]) -> None:
@@ -195,8 +195,8 @@ def job_session(name: str, *settings: SparkSettings) -> Iterator[SparkSession]:
     # The job logs a query's failure in one line. Py4J would add a traceback.
     logging.getLogger("py4j").setLevel(logging.CRITICAL)
     builder = SparkSession.builder.appName(name).config(map=_SESSION)
-    for one in settings:
-        builder = builder.config(map=one)
+    for options in settings:
+        builder = builder.config(map=options)
     spark = builder.getOrCreate()
     try:
         log_spark_errors(spark)
@@ -209,8 +209,8 @@ def job_session(name: str, *settings: SparkSettings) -> Iterator[SparkSession]:
 
 
 def _run_in_spark(name: str, running: Sequence[_Running], telemetry: TelemetrySettings) -> bool:
-    with job_session(name, *(one.sink.settings for one in running)) as spark:
-        watched = [one.supervise(spark) for one in running]
+    with job_session(name, *(started_sink.sink.settings for started_sink in running)) as spark:
+        watched = [started_sink.supervise(spark) for started_sink in running]
         signal.signal(signal.SIGINT, lambda *_: _stop(running))  # it has also ended the JVM
         signal.signal(signal.SIGTERM, lambda *_: _finish(running))
         with (
@@ -292,7 +292,7 @@ class _Running:
             else:
                 self._print_total()
                 return True
-            if all(one.fatal_error for one in all_sinks):
+            if all(sink.fatal_error for sink in all_sinks):
                 _stop(all_sinks)
                 return False
             if self.retry_seconds is None:
@@ -317,7 +317,7 @@ class _Running:
 def _run_all(spark: SparkSession, running: Sequence[_Running]) -> bool:
     with ThreadPoolExecutor(len(running)) as pool:
         try:
-            runs = [pool.submit(one.run, spark, running) for one in running]
+            runs = [pool.submit(started_sink.run, spark, running) for started_sink in running]
             done, _ = wait(runs, return_when=FIRST_EXCEPTION)
             for run in done:
                 run.result()  # an unexpected error in one sink stops them all
@@ -327,16 +327,16 @@ def _run_all(spark: SparkSession, running: Sequence[_Running]) -> bool:
 
 
 def _stop(running: Sequence[_Running]) -> None:
-    for one in running:
-        one.supervisor.stop()
+    for started_sink in running:
+        started_sink.supervisor.stop()
 
 
 def _finish(running: Sequence[_Running]) -> None:
-    for one in running:
-        if one.sink.source and one.sink.source.is_continuous:
-            one.supervisor.finish()
+    for started_sink in running:
+        if started_sink.sink.source and started_sink.sink.source.is_continuous:
+            started_sink.supervisor.finish()
         else:
-            one.supervisor.stop()
+            started_sink.supervisor.stop()
 
 
 def _print_line(stream: TextIO, line: str) -> None:

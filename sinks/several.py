@@ -60,12 +60,12 @@ def parse_arguments(
         sinks.append(persisted.persisted_sink(persisted.parse_arguments([*shared, "--store", given.store])))
     if given.archive:
         location = ["--archive", given.archive, "--format", given.archive_format]
-        limits = [f"--topic-filter={one}" for one in given.archive_topic_filter or ()]
+        limits = [f"--topic-filter={filter}" for filter in given.archive_topic_filter or ()]
         if given.archive_keep_days:
             limits.append(f"--keep-days={given.archive_keep_days}")
         sinks.append(archive.archive_sink(archive.parse_arguments([*shared, *location, *limits])))
     if given.message_store:
-        filters = [f"--topic-filter={one}" for one in given.message_store_topic_filter or ()]
+        filters = [f"--topic-filter={filter}" for filter in given.message_store_topic_filter or ()]
         sinks.append(messages.parse_arguments([*shared, "--database", given.message_store, *filters]).sink())
     if given.statistics_store:
         sinks.append(historical.parse_arguments([*shared, "--database", given.statistics_store]).sink())

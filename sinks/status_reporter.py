@@ -130,7 +130,7 @@ class StatusReporter:
             dropped_per_s=self._drops.per_second(sum(dropped.values())),
             most_dropped=self._sink.supervisor.progress.ranking.top() if self._sink else (),
             # Reasons quote libraries, which quote URLs; every user of the console can read them.
-            failing=tuple(replace(one, reason=_URL_LOGIN.sub("***@", one.reason)) for one in failing),
+            failing=tuple(replace(check, reason=_URL_LOGIN.sub("***@", check.reason)) for check in failing),
             last_failure=last_failure and _URL_LOGIN.sub("***@", last_failure),
         )
         return state_record.encode(state)

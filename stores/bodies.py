@@ -30,7 +30,7 @@ class Entry(NamedTuple):
     @property
     def digests(self) -> list[str]:
         """The digests of its bodies."""
-        return [one for one in (self.headers_digest, self.value_digest) if one]
+        return [digest for digest in (self.headers_digest, self.value_digest) if digest]
 
     def message(self, offset: int, bodies: Mapping[str, bytes]) -> StoredMessage:
         """The whole message; raises `KeyError` if a body is missing."""
@@ -51,7 +51,7 @@ class Entries:
         self._digests: dict[str | bytes, str] = {}
         self.bodies: dict[str, bytes] = {}
         """By digest, those that the results of `of` refer to."""
-        for message in (one for changes in batch.clients.values() for one in changes.added.values()):
+        for message in (message for changes in batch.clients.values() for message in changes.added.values()):
             if (key := id(message.headers)) not in self._headers:
                 self._headers[key] = stored_headers.encode(message.headers), expires_at_ms(message.headers)
             for part in (self._headers[key][0], message.value):
@@ -65,7 +65,7 @@ class Entries:
             return Entry(headers, value), expires_at
         # Trimming searches the entries for the headers of share groups.
         digests = None if is_shared(message) else self._share(headers), self._share(value)
-        size = sum(len(self.bodies[one]) for one in digests if one)
+        size = sum(len(self.bodies[digest]) for digest in digests if digest)
         return Entry(
             "" if digests[0] else headers, b"" if digests[1] else value, *digests, size or None
         ), expires_at

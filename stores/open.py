@@ -62,7 +62,7 @@ def require_known_scheme(url: str) -> str:
     if scheme not in (*REDIS_SCHEMES, *SQL_SCHEMES):
         raise StoreUrlError(
             f"unsupported store URL scheme {scheme[:40]!r}: use one of "
-            f"{', '.join(f'{one}://' for one in (*REDIS_SCHEMES, *SQL_SCHEMES))}"
+            f"{', '.join(f'{scheme}://' for scheme in (*REDIS_SCHEMES, *SQL_SCHEMES))}"
         )
     return scheme
 

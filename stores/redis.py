@@ -156,7 +156,11 @@ class RedisStore(Store):
 
     @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
-        keys = [self._key(partition, name, one) for one in clients for name in ("messages", "expiries")]
+        keys = [
+            self._key(partition, name, client_id)
+            for client_id in clients
+            for name in ("messages", "expiries")
+        ]
         arguments = [argument for changes in clients.values() for argument in _deletions(changes)]
         if keys:
             with self._translating_errors():
@@ -220,10 +224,14 @@ class RedisStore(Store):
         listings = [
             QueueListing(name, position, reply) for name, reply in zip(client_ids, replies, strict=True)
         ]
-        digests = {digest for one in listings for entry in one.entries.values() for digest in entry.digests}
-        reads = [("HGET", self._key(partition, "body", one), "content") for one in digests]
+        digests = {
+            digest for listing in listings for entry in listing.entries.values() for digest in entry.digests
+        }
+        reads = [("HGET", self._key(partition, "body", digest), "content") for digest in digests]
         bodies = {
-            one: body for one, body in zip(digests, self._read(*reads) if reads else (), strict=True) if body
+            digest: body
+            for digest, body in zip(digests, self._read(*reads) if reads else (), strict=True)
+            if body
         }
         for listing in listings:
             listing.resolve(bodies)
@@ -235,9 +243,12 @@ class RedisStore(Store):
         found: dict[str, Overflow | None] = {}
         for chunk in _chunks(iter(names)):
             clients = [name.decode() for name in chunk]
-            reads = (("HMGET", self._key(partition, "overflow", one), *OVERFLOW_FIELDS) for one in clients)
+            reads = (
+                ("HMGET", self._key(partition, "overflow", client_id), *OVERFLOW_FIELDS)
+                for client_id in clients
+            )
             found |= zip(clients, map(decode_overflow, self._read(*reads)), strict=True)
-        return {client_id: one for client_id, one in found.items() if one is not None}
+        return {client_id: overflow for client_id, overflow in found.items() if overflow is not None}
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
         """See `Store`. One round trip. The counts include what a failed write has left."""
@@ -304,7 +315,9 @@ class RedisStore(Store):
         arguments += [now, _KEY_SECONDS * 1000, self._limits.messages, now + SOON_MS]
         arguments.append(int(any(changes.added for changes in clients.values())))
         entries = Entries(batch)
-        of_clients = [one for name, changes in clients.items() for one in _arguments(name, changes, entries)]
+        of_clients = [
+            argument for name, changes in clients.items() for argument in _arguments(name, changes, entries)
+        ]
         arguments.append(len(entries.bodies))
         for digest, content in entries.bodies.items():
             keys += self._key(partition, "body", digest), self._key(partition, "holders", digest)

@@ -113,6 +113,6 @@ class QueueListing:
         def is_queued(offset: int) -> bool:
             return offset < self._end and offset not in self._received
 
-        messages = [one for one in self.messages if is_queued(one.offset)]
+        messages = [message for message in self.messages if is_queued(message.offset)]
         unread, shared = (array("q", filter(is_queued, some)) or () for some in (self._unread, self._shared))
         return ClientBacklog(messages, self._received, self._position, self._overflow, unread, shared)

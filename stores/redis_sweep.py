@@ -37,7 +37,7 @@ class Sweeper:
 
     def _digests(self, partition: int, rank: int) -> list[str]:
         found = self._client.zrange(self._key(partition, "bodies"), rank, rank + _BODIES - 1)
-        return [one.decode() for one in found]
+        return [member.decode() for member in found]
 
     def _sweep(self, partition: int, digests: Sequence[str], *, all_holders: bool) -> int:
         """Returns how many of the bodies are in use. For most, the first holder shows that."""
@@ -52,12 +52,17 @@ class Sweeper:
             keys, arguments = [self._key(partition, "bodies")], []
             for digest, some in holders.items():
                 keys += self._key(partition, "body", digest), self._key(partition, "holders", digest)
-                keys += (self._key(partition, "messages", one.decode().partition(":")[2]) for one in some)
+                keys += (
+                    self._key(partition, "messages", reference.decode().partition(":")[2])
+                    for reference in some
+                )
                 arguments += [digest, len(some), *some]
             remaining = self._client.eval(_SWEEP, len(keys), *keys, *arguments)
             live.update(dict(zip(digests, remaining, strict=True)))
             digests = [
-                one for one in digests if len(holders[one]) == count and (all_holders or not live[one])
+                digest
+                for digest in digests
+                if len(holders[digest]) == count and (all_holders or not live[digest])
             ]
             count = _HOLDERS // max(len(digests), 1)
         return len(+live)

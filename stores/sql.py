@@ -151,7 +151,10 @@ class SqlStore(Store):
 
     @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
-        deletions = {client_id: ClientChanges(one.cleared, one.deleted) for client_id, one in clients.items()}
+        deletions = {
+            client_id: ClientChanges(changes.cleared, changes.deleted)
+            for client_id, changes in clients.items()
+        }
         with self._translating_errors(), self._writer.begin() as connection:
             _lock_position(connection, partition)
             self._write_events(connection, partition, deletions)
@@ -312,7 +315,8 @@ def _add_messages(connection: Connection, partition: int, batch: PartitionBatch,
             entry, expires_at_ms = entries.of(message)
             added.append(common | entry._asdict() | {"log_offset": offset, "expires_at_ms": expires_at_ms})
     bodies = [
-        {"kafka_partition": partition, "digest": name, "content": one} for name, one in entries.bodies.items()
+        {"kafka_partition": partition, "digest": name, "content": body}
+        for name, body in entries.bodies.items()
     ]
     dialect: Any = sqlite if connection.dialect.name == "sqlite" else postgresql
     _execute(connection, dialect.insert(BODIES).on_conflict_do_nothing(), bodies)

@@ -43,4 +43,4 @@ def _statement(column: str, clients: int) -> Select[Any]:
         )
         for number in range(clients)
     )
-    return select(*(one.scalar_subquery() for one in counts))
+    return select(*(count.scalar_subquery() for count in counts))

@@ -59,7 +59,9 @@ class QueueLimit:
     def settle(self, clients: Mapping[str, ClientChanges]) -> Counter[str]:
         """Apply the events to the overflows. Returns how many messages are dropped, by client id."""
         dropped, over, changed = Counter[str](), [], []
-        for client_id, overflow in self._overflows([name for name, one in clients.items() if one.has_events]):
+        for client_id, overflow in self._overflows(
+            [name for name, client_changes in clients.items() if client_changes.has_events]
+        ):
             changes = clients[client_id]
             offsets, mark = changes.deleted | changes.received, changes.settlement.dropped
             after_mark = {offset for offset in offsets if offset > mark.last}
@@ -89,16 +91,18 @@ class QueueLimit:
     def trim(self, changes: Mapping[str, ClientChanges], now_ms: int) -> Counter[str]:
         """Shorten the changed queues to the limit. Returns how many expired messages that has deleted, by client id."""
         if skipped := [
-            _client(name) | {"below": one.trim_below} for name, one in changes.items() if one.trim_below
+            _client(name) | {"below": client_changes.trim_below}
+            for name, client_changes in changes.items()
+            if client_changes.trim_below
         ]:
             self._move_to_overflow(MESSAGES.c.log_offset < bindparam("below"), skipped)
-        clients = [_client(name) for name, one in changes.items() if one.added]
+        clients = [_client(name) for name, client_changes in changes.items() if client_changes.added]
         if not clients:
             return Counter()
         expired = Counter[str]()
         expiring = select(MESSAGES.c.log_offset).filter_by(kafka_partition=self._partition)
         if self._connection.scalar(select(expiring.where(MESSAGES.c.expires_at_ms.is_not(None)).exists())):
-            expired = self._delete_expired([one["client"] for one in clients], now_ms)
+            expired = self._delete_expired([client["client"] for client in clients], now_ms)
             self._move_to_overflow(self._is_expiring_excess(now_ms + SOON_MS), clients)
         self._move_to_overflow(self._is_old_excess(), clients)
         return expired

@@ -78,7 +78,9 @@ def read_queues(
                 if is_shared and not is_group(key):
                     shared.append(offset)
         first = _read(connection, partition, names[key], min(whole), max(whole) + 1) if whole else ()
-        queues[key] = Queue([one for one in first if one.offset in whole], unread or (), shared or ())
+        queues[key] = Queue(
+            [message for message in first if message.offset in whole], unread or (), shared or ()
+        )
     return queues
 
 
@@ -105,7 +107,7 @@ def _read(
     wanted = {"partition": partition, "client": client_id, "start": start, "end": end}
     entries = {offset: Entry(*fields) for offset, *fields in connection.execute(_MESSAGES, wanted)}
     bodies: dict[str, bytes] = {}
-    if digests := {digest for one in entries.values() for digest in one.digests}:
+    if digests := {digest for entry in entries.values() for digest in entry.digests}:
         found = select(BODIES).filter_by(kafka_partition=partition).where(BODIES.c.digest.in_(digests))
         bodies = {row.digest: row.content for row in connection.execute(found)}
     return [entry.message(offset, bodies) for offset, entry in entries.items()]

@@ -46,22 +46,24 @@ class DropRanking:
 
     def extend(self, drops: Iterable[tuple[str, str, int]]) -> None:
         """`add` each."""
-        for one in drops:
-            self.add(*one)
+        for drop in drops:
+            self.add(*drop)
 
     def take(self) -> list[tuple[str, str, int]]:
         """Remove all entries, to `extend` another ranking."""
         with self._lock:
             entries, self._entries, self._missed = self._entries, {}, 0
-        return [(*key, one.count) for key, one in entries.items()]
+        return [(*key, entry.count) for key, entry in entries.items()]
 
     def top(self, most: int = MAX_LISTED) -> tuple[ClientDrops, ...]:
         """The highest counts first."""
         since_ms = epoch_ms() - MEMORY_MS
         with self._lock:
-            self._entries = {key: one for key, one in self._entries.items() if one.last_at_ms > since_ms}
+            self._entries = {
+                key: entry for key, entry in self._entries.items() if entry.last_at_ms > since_ms
+            }
             ranked = sorted(self._entries.items(), key=lambda item: -item[1].count)
-            return tuple(ClientDrops(*key, one.count, one.last_at_ms) for key, one in ranked[:most])
+            return tuple(ClientDrops(*key, entry.count, entry.last_at_ms) for key, entry in ranked[:most])
 
     def of(self, name: str) -> tuple[ClientDrops, ...]:
         """The entries of one client or group."""

@@ -88,13 +88,15 @@ class IntegrationStats:
         earlier = refused.pop(subject, None)
         since_ms = earlier[0].since_ms if earlier else epoch_ms()
         refused[subject] = FailingCheck(subject, printable(reason[:_MAX_ERROR_LENGTH]), since_ms), epoch_ms()
-        if len(of_kind := [one for one in refused if one.startswith(kind)]) > _MOST_REFUSED:
+        if len(of_kind := [subject for subject in refused if subject.startswith(kind)]) > _MOST_REFUSED:
             del refused[of_kind[0]]
         self._refused = refused
 
     def allowed(self, kind: str, name: str) -> None:
         """Undo `refused`."""
-        self._refused = {one: known for one, known in self._refused.items() if one != _subject(kind, name)}
+        self._refused = {
+            subject: known for subject, known in self._refused.items() if subject != _subject(kind, name)
+        }
 
     def recovered(self, part: str) -> None:
         """End a part's failure, if it has one."""
@@ -125,7 +127,9 @@ class IntegrationStats:
             last_error=self.last_error,
             last_error_at_ms=self.last_error_at_ms,
             failing=() if self.has_stopped else tuple(self._failing.values()),
-            refused=tuple(one for one, at_ms in self._refused.values() if epoch_ms() - at_ms < _REFUSED_MS),
+            refused=tuple(
+                refusal for refusal, at_ms in self._refused.values() if epoch_ms() - at_ms < _REFUSED_MS
+            ),
         )
 
 
@@ -148,17 +152,17 @@ class IntegrationCollector(Collector):
             "sluicemq_integration_messages", "Finished messages, by outcome.", labels=[*_LABELS, "outcome"]
         )
         errors = CounterMetricFamily("sluicemq_integration_errors", "Failed attempts.", labels=_LABELS)
-        for one in self._integrations:
-            labels = [one.name, one.kind]
+        for integration in self._integrations:
+            labels = [integration.name, integration.kind]
             for state in STATES:
-                states.add_metric([*labels, state], state == one.state)
-            if (waiting := one.backlog) is not None:
+                states.add_metric([*labels, state], state == integration.state)
+            if (waiting := integration.backlog) is not None:
                 backlog.add_metric(labels, waiting)
-            error_at.add_metric(labels, (one.last_error_at_ms or 0) / 1_000)
-            messages.add_metric([*labels, "forwarded"], one.forwarded)
-            messages.add_metric([*labels, "dead_letter"], one.dead_letters)
-            messages.add_metric([*labels, "dropped"], one.dropped)
-            errors.add_metric(labels, one.errors)
+            error_at.add_metric(labels, (integration.last_error_at_ms or 0) / 1_000)
+            messages.add_metric([*labels, "forwarded"], integration.forwarded)
+            messages.add_metric([*labels, "dead_letter"], integration.dead_letters)
+            messages.add_metric([*labels, "dropped"], integration.dropped)
+            errors.add_metric(labels, integration.errors)
         return [states, backlog, error_at, messages, errors]
 
 

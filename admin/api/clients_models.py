@@ -174,7 +174,7 @@ class ClientDetailsModel(_Session):
         return cls.model_validate(
             {
                 **_fields(client_id, session),
-                "subscriptions": [SubscriptionModel.of(one) for one in subscriptions],
+                "subscriptions": [SubscriptionModel.of(subscription) for subscription in subscriptions],
                 "messages": waiting,
                 "will": None if will is None else _will(will),
                 "explanation": explain(session, len(subscriptions), messages, will, epoch_ms()),

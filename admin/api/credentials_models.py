@@ -176,9 +176,11 @@ class CredentialsModel(BaseModel):
     """RE2 patterns that look like MQTT filters."""
 
     @classmethod
-    def of(cls, one: Credentials) -> CredentialsModel:
+    def of(cls, credentials: Credentials) -> CredentialsModel:
         """Convert stored credentials."""
-        return cls.model_validate(public_fields(one) | {"warnings": syntax_warnings(one.rules)})
+        return cls.model_validate(
+            public_fields(credentials) | {"warnings": syntax_warnings(credentials.rules)}
+        )
 
     def contains(self, text: str) -> bool:
         """Whether any of the names contains `text`, ignoring case."""

@@ -105,14 +105,14 @@ def add_problem_handlers(app: FastAPI) -> None:
     async def invalid(_: Request, error: RequestValidationError) -> JSONResponse:
         # Do not echo the input: it may contain a password.
         errors = [
-            {"where": _field_path(one["loc"]), "what": str(one["msg"])}
-            for one in error.errors()[:_MOST_ERRORS]
+            {"where": _field_path(invalid["loc"]), "what": str(invalid["msg"])}
+            for invalid in error.errors()[:_MOST_ERRORS]
         ]
         if isinstance(error.__cause__, JSONDecodeError):
             errors = [{"where": "body", "what": f"invalid JSON in {describe_json_error(error.__cause__)}"}]
-        elif isinstance(error.body, bytes) and any(one["where"] == "body" for one in errors):
+        elif isinstance(error.body, bytes) and any(invalid["where"] == "body" for invalid in errors):
             errors = [{"where": "body", "what": "not read as JSON: send `Content-Type: application/json`"}]
-        detail = "; ".join(f"{one['where']}: {one['what']}" for one in errors)
+        detail = "; ".join(f"{invalid['where']}: {invalid['what']}" for invalid in errors)
         return problem(HTTPStatus.UNPROCESSABLE_ENTITY, detail, errors=errors)
 
     @app.exception_handler(HTTPException)

@@ -37,7 +37,11 @@ async def check_fields(request: Request) -> None:
     if "%00" in request.scope["path"]:  # PostgreSQL would fail the query
         raise _rejected("the path contains U+0000, which no name has: remove it")
     route: APIRoute = request.scope["route"]
-    declared = {one.alias for one in get_flat_params(route.dependant) if isinstance(one.field_info, Query)}
+    declared = {
+        parameter.alias
+        for parameter in get_flat_params(route.dependant)
+        if isinstance(parameter.field_info, Query)
+    }
     unknown = [(name, value) for name, value in request.query_params.multi_items() if name not in declared]
     if request.method != "GET":
         unknown += _unknown_in_body(route, await _json_object(request))
@@ -97,7 +101,9 @@ def _check_depth(body: object) -> None:
     level = [body]
     for _ in range(_DEEPEST):
         containers = (
-            one.values() if isinstance(one, dict) else one for one in level if isinstance(one, dict | list)
+            container.values() if isinstance(container, dict) else container
+            for container in level
+            if isinstance(container, dict | list)
         )
         level = list(chain.from_iterable(containers))
     if level:

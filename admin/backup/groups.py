@@ -37,7 +37,9 @@ class _Groups:
 
     def add(self, messages: Iterable[Message]) -> None:
         """Queue messages for their groups."""
-        rows = ((self._kind, one.filter, msgspec.msgpack.encode(Queued.of(one))) for one in messages)
+        rows = (
+            (self._kind, message.filter, msgspec.msgpack.encode(Queued.of(message))) for message in messages
+        )
         self._scratch.executemany("INSERT INTO shared VALUES (?, ?, ?)", rows)
 
     def _added(self, group: str) -> Iterator[Queued]:
@@ -92,12 +94,16 @@ class DeviceGroups(_Groups):
         topic = self._logs.topics.shares
         for partition, end in self._logs.ends(topic).items():
             state = states.get(partition, DispatchState())
-            for one in self._logs.messages(topic, partition, state.next_offset, end):
-                is_repeat = not is_of_dispatcher(one.source_partition) and state.repeats.is_repeat(
-                    one.source_partition, one.source_offset, "", one.filter
+            for message in self._logs.messages(topic, partition, state.next_offset, end):
+                is_repeat = not is_of_dispatcher(message.source_partition) and state.repeats.is_repeat(
+                    message.source_partition, message.source_offset, "", message.filter
                 )
-                if not is_repeat and is_group(one.filter) and h.first(one.headers, h.QOS) in (b"1", b"2"):
-                    yield one
+                if (
+                    not is_repeat
+                    and is_group(message.filter)
+                    and h.first(message.headers, h.QOS) in (b"1", b"2")
+                ):
+                    yield message
 
 
 class ApplicationGroups(_Groups):
@@ -107,7 +113,9 @@ class ApplicationGroups(_Groups):
         super().__init__(logs, scratch)
         prefix = logs.topics.application_share_prefix
         self._ends = {topic: logs.ends(topic) for topic in sorted(logs.existing) if topic.startswith(prefix)}
-        self._committed: dict[str, dict[str, dict[int, tuple[int, str]]]] = {one: {} for one in self._ends}
+        self._committed: dict[str, dict[str, dict[int, tuple[int, str]]]] = {
+            share_topic: {} for share_topic in self._ends
+        }
         """By topic and group."""
         for member in self._members() if self._ends else ():
             topic, group = f"{prefix}{member.target}", member.subscribed_filter
@@ -142,12 +150,14 @@ class ApplicationGroups(_Groups):
         """What was undispatched at the construction, and what members have returned since."""
         start, metadata = self._committed[topic][group].get(partition, (0, ""))
         seen, first_end = GroupDeduplication.from_text(metadata), self._ends[topic].get(partition, 0)
-        for one in self._logs.messages(topic, partition, start, end):
-            if is_of_application_share(one.source_partition):
-                if one.filter == group:
-                    yield one
-            elif one.offset < first_end and not seen.is_repeat(one.source_partition, one.source_offset):
-                yield one
+        for message in self._logs.messages(topic, partition, start, end):
+            if is_of_application_share(message.source_partition):
+                if message.filter == group:
+                    yield message
+            elif message.offset < first_end and not seen.is_repeat(
+                message.source_partition, message.source_offset
+            ):
+                yield message
 
     def _members(self) -> Iterator[SubscriptionRecord]:
         topic = self._logs.topics.subscriptions
@@ -156,7 +166,7 @@ class ApplicationGroups(_Groups):
             for record in self._logs.compacted(topic, partition):
                 members.pop(record.key(), None)
                 with suppress(RecordError):
-                    one = subscription_record.decode(record.key(), record.value() or b"")
-                    if one.share_group and one.kind == subscription_record.APPLICATION_KIND:
-                        members[record.key()] = one
+                    subscription = subscription_record.decode(record.key(), record.value() or b"")
+                    if subscription.share_group and subscription.kind == subscription_record.APPLICATION_KIND:
+                        members[record.key()] = subscription
             yield from members.values()

@@ -24,7 +24,13 @@ def without_offsets(history: StoredHistory | None) -> StoredHistory | None:
     if history is None:
         return None
     changes = (
-        StoredChange((), (), tuple(replace(one, floors=()) for one in change.before), change.added, (number,))
+        StoredChange(
+            (),
+            (),
+            tuple(replace(subscription, floors=()) for subscription in change.before),
+            change.added,
+            (number,),
+        )
         for number, change in enumerate(history.changes, 1 - len(history.changes))
     )
     return StoredHistory(changes=tuple(changes))
@@ -32,7 +38,7 @@ def without_offsets(history: StoredHistory | None) -> StoredHistory | None:
 
 def with_version(headers: Headers, later_changes: int) -> Headers:
     """The headers for a new cluster, of a message that was routed before so many changes."""
-    others = [one for one in headers if one[0] != ROUTES_VERSION]
+    others = [header for header in headers if header[0] != ROUTES_VERSION]
     return [*others, routes_version_header({0: -later_changes})]
 
 

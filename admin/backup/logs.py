@@ -43,20 +43,24 @@ class Logs:
 
     def committed(self, group: str, topic: str) -> dict[int, tuple[int, str]]:
         """A consumer group's offsets and their metadata, by partition, also if Kafka has expired them."""
-        offsets = (found for one in self.inspector.groups([group]) for found in one.offsets.items())
+        offsets = (
+            found for described in self.inspector.groups([group]) for found in described.offsets.items()
+        )
         found = {partition: offset for (name, partition), offset in offsets if name == topic}
         if found or not {topic, self.topics.positions} <= self.existing:
             return found
         copies = Positions(self.kafka, self.topics.positions, group, topic).read(self.offsets, self.ranges)
-        return {partition: (one.offset, one.metadata or "") for partition, one in copies.items()}
+        return {
+            partition: (position.offset, position.metadata or "") for partition, position in copies.items()
+        }
 
     def retention(self, topic: str) -> dict[str, str]:
         """A topic's own `retention.*` settings."""
         states = self.inspector.describe(self.existing & {topic}).values()
         return {
             name: value
-            for one in states
-            for name, value in one.config.items()
+            for state in states
+            for name, value in state.config.items()
             if name.startswith("retention.")
         }
 
@@ -82,7 +86,7 @@ class Logs:
     ) -> Iterator[persisted_record.Message]:
         """The same for a topic that has no events, and whose keys are not client ids."""
         records = self.queue_records(topic, partition, start, end, b"-")
-        return (one for one in records if isinstance(one, persisted_record.Message))
+        return (record for record in records if isinstance(record, persisted_record.Message))
 
     def inbox(self) -> Iterator[Message]:
         """The messages that no coordinator has taken."""

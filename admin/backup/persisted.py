@@ -78,7 +78,7 @@ class PersistedQueues:
                 key, range(max(shared.start, wanted.start), min(shared.stop, wanted.stop))
             )
             older = merge(
-                ((one.offset, one.value, list(one.headers)) for one in trimmed),
+                ((message.offset, message.value, list(message.headers)) for message in trimmed),
                 self._stored(key, stored),
                 key=itemgetter(0),
             )
@@ -88,11 +88,11 @@ class PersistedQueues:
             yield from self._take_tail(key)
 
         def messages() -> Iterator[Message]:
-            for one in _decoded(key, records()):
-                if is_group(one.filter):
+            for record in _decoded(key, records()):
+                if is_group(record.filter):
                     self._cleared[key] = wanted.stop
-                if one.offset not in received:
-                    yield one
+                if record.offset not in received:
+                    yield record
 
         return messages(), received
 
@@ -105,8 +105,12 @@ class PersistedQueues:
 
         def records(end: int) -> Iterator[Message | Event]:
             found = self._logs.queue_records(topic, partition, offsets.start, end)
-            own = (one for one in found if one.client_id == key)
-            return (one for one in own if isinstance(one, Message) or one.kind is not EventKind.CLEARED)
+            own = (record for record in found if record.client_id == key)
+            return (
+                record
+                for record in own
+                if isinstance(record, Message) or record.kind is not EventKind.CLEARED
+            )
 
         wanted = unfinished_in(
             records(max(position.next_offset if position else 0, offsets.stop)), offsets, is_shared
@@ -132,26 +136,30 @@ class PersistedQueues:
 
     def follow_shares(self, *, with_removals: bool) -> None:
         """Read on to the log's present end, for share groups' messages."""
-        self._fold(lambda one: is_group(one.filter) if isinstance(one, Message) else with_removals)
+        self._fold(lambda record: is_group(record.filter) if isinstance(record, Message) else with_removals)
 
     def take_shares(self, *, parked: bool) -> Iterator[Message]:
         """The share groups' messages in the log that were not taken yet: the parked ones, or those of members."""
         for (key,) in self._scratch.execute("SELECT DISTINCT key FROM tail").fetchall():
             if is_group(key) == parked:
-                yield from (one for one in _decoded(key, self._take_tail(key)) if is_group(one.filter))
+                yield from (
+                    message for message in _decoded(key, self._take_tail(key)) if is_group(message.filter)
+                )
 
     def take_stranded(self, late: dict[str, set[int]]) -> Iterator[Message]:
         """Those of some members' late messages, by offset, that a session's end has cleared or that came after it."""
         for key in late:
-            yield from (one for one in self.take(key)[0] if is_group(one.filter))
+            yield from (record for record in self.take(key)[0] if is_group(record.filter))
         topic, found = self._logs.topics.persisted, defaultdict[str, list[Message | Event]](list)
         for partition in sorted(set(map(self._partition, late))):
             start = min(min(offsets) for key, offsets in late.items() if self._partition(key) == partition)
-            for one in self._logs.queue_records(
+            for record in self._logs.queue_records(
                 topic, partition, start, self._logs.offsets.end(topic, partition)
             ):
-                if one.client_id in late and (isinstance(one, Event) or one.offset in late[one.client_id]):
-                    found[one.client_id].append(one)
+                if record.client_id in late and (
+                    isinstance(record, Event) or record.offset in late[record.client_id]
+                ):
+                    found[record.client_id].append(record)
         for key, offsets in late.items():
             cleared = _cleared_in(found[key], range(min(offsets), max(offsets) + 1))
             yield from _messages_at(cleared, found[key])
@@ -174,7 +182,7 @@ class PersistedQueues:
         return stored
 
     def _stored(self, key: str, stored: ClientBacklog) -> Iterator[tuple[int, bytes, Headers]]:
-        yield from ((one.offset, one.value, one.headers) for one in stored.messages)
+        yield from ((message.offset, message.value, message.headers) for message in stored.messages)
         if self._store is None or not stored.unread:
             return
         partition = self._partition(key)
@@ -183,8 +191,10 @@ class PersistedQueues:
             found = self._logs.queue_records(
                 self._logs.topics.persisted, partition, offsets[0], offsets[-1] + 1
             )
-            own = (one for one in found if one.client_id == key)
-            return (one for one in own if isinstance(one, Message) and has_offset(offsets, one.offset))
+            own = (record for record in found if record.client_id == key)
+            return (
+                record for record in own if isinstance(record, Message) and has_offset(offsets, record.offset)
+            )
 
         for message in stored_or_logged(self._store, partition, key, stored.unread, logged):
             yield message.offset, message.value, list(message.headers)
@@ -223,8 +233,8 @@ class PersistedQueues:
             removed = ((key, at) for at in changes.deleted | changes.received)
             scratch.executemany("DELETE FROM tail WHERE key = ? AND at = ?", removed)
             added = (
-                (key, at, msgspec.msgpack.encode((one.value, one.headers)))
-                for at, one in changes.added.items()
+                (key, at, msgspec.msgpack.encode((message.value, message.headers)))
+                for at, message in changes.added.items()
             )
             scratch.executemany("INSERT INTO tail VALUES (?, ?, ?)", added)
         return batch.position
@@ -244,4 +254,4 @@ def _messages_at(offsets: Sequence[int], records: Iterable[Message | Event]) -> 
 def _decoded(key: str, records: Iterable[tuple[int, bytes, Headers]]) -> Iterator[Message]:
     encoded = persisted_record.encode_key(key)
     found = (persisted_record.decode(at, encoded, value, headers) for at, value, headers in records)
-    return (one for one in found if isinstance(one, Message))
+    return (record for record in found if isinstance(record, Message))

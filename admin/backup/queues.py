@@ -42,13 +42,13 @@ class Queues:
 
     def of_sessions(self, now_ms: int) -> Iterator[Entry]:
         """Each session and its messages."""
-        for one in self._prefetching(read_sessions(self._logs, now_ms)):
-            if isinstance(one, StoredSession):
-                yield from self._of_session(one, now_ms)
+        for entry in self._prefetching(read_sessions(self._logs, now_ms)):
+            if isinstance(entry, StoredSession):
+                yield from self._of_session(entry, now_ms)
             else:
-                is_application = one.pending.client_type == APPLICATION
+                is_application = entry.pending.client_type == APPLICATION
                 (self._application_groups if is_application else self._device_groups).add(
-                    self._returning(one)
+                    self._returning(entry)
                 )
 
     def of_groups(self) -> Iterator[Entry]:
@@ -58,7 +58,7 @@ class Queues:
 
     def _prefetching(self, found: Iterator[StoredSession | Returning]) -> Iterator[StoredSession | Returning]:
         while some := list(islice(found, _PER_READ)):
-            self._persisted.prefetch(one.client_id for one in some if isinstance(one, StoredSession))
+            self._persisted.prefetch(entry.client_id for entry in some if isinstance(entry, StoredSession))
             yield from some
 
     def _of_session(self, session: StoredSession, now_ms: int) -> Iterator[Entry]:
@@ -111,31 +111,35 @@ class Queues:
             cleared = self._persisted.cleared(returning.client_id, range(pending.progress.floor, pending.end))
             is_unfinished = unfinished(pending.progress)
             queue = (message for message in cleared if is_unfinished(message.offset, message.filter))
-        for one in queue:
-            was_sent = pending.is_sent_unknown or one.offset in sent
-            if is_group(one.filter) and (not was_sent or is_below_qos_2(one, pending.below_qos_2)):
-                yield one
+        for queued in queue:
+            was_sent = pending.is_sent_unknown or queued.offset in sent
+            if is_group(queued.filter) and (not was_sent or is_below_qos_2(queued, pending.below_qos_2)):
+                yield queued
 
     def _unfinished(self, client_id: str, progress: Progress, before: int | None = None) -> Iterator[Message]:
         """The messages in an APPLICATION's topic that need a PUBLISH."""
         topic, repeats = self._logs.topics.application(client_id), Repeats.from_json(progress.marks)
         end, is_unfinished = self._ends.get((topic, 0), 0), unfinished(progress)
-        for one in self._logs.messages(topic, 0, progress.floor, end if before is None else min(end, before)):
-            is_repeat = repeats.is_repeat(one.source_partition, one.source_offset, "", one.filter)
-            if not is_repeat and is_unfinished(one.offset, one.filter):
-                yield one
+        for message in self._logs.messages(
+            topic, 0, progress.floor, end if before is None else min(end, before)
+        ):
+            is_repeat = repeats.is_repeat(message.source_partition, message.source_offset, "", message.filter)
+            if not is_repeat and is_unfinished(message.offset, message.filter):
+                yield message
 
 
 def _predates(message: Message, subscriptions: dict[str, Subscription]) -> bool:
     """Whether each matching subscription is newer than the message. A restored one could no longer tell."""
 
-    def is_newer(one: Subscription) -> bool:
-        return includes(one.floors, message.source_partition, message.source_offset)
+    def is_newer(subscription: Subscription) -> bool:
+        return includes(subscription.floors, message.source_partition, message.source_offset)
 
     own = subscriptions.get(message.filter)
     if own is not None and not is_newer(own):
         return False
     matching = [
-        one for name, one in subscriptions.items() if not is_group(name) and matches(name, message.topic)
+        subscription
+        for name, subscription in subscriptions.items()
+        if not is_group(name) and matches(name, message.topic)
     ]
     return bool(matching) and not is_group(message.filter) and all(map(is_newer, matching))

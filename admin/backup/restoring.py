@@ -94,7 +94,7 @@ def restore(
     backup = Reader(path, notify)
     if folder.IDENTITY not in backup.manifest.files:
         database = None
-    parts = [one for one in backup.manifest.files if database is not None or one != folder.IDENTITY]
+    parts = [part for part in backup.manifest.files if database is not None or part != folder.IDENTITY]
     with admin_errors(), topic_administration(kafka) as administration:
         target = Target(administration, topics, backup.manifest)
         if database is not None and target.is_restored and is_unused(database):
@@ -131,7 +131,7 @@ def _only(manifest: Manifest, parts: Iterable[str]) -> Manifest:
 
 
 def _rows(backup: Reader) -> Iterator[tuple[str, dict[str, Any]]]:
-    return ((one.table, one.values) for one in backup.entries(folder.IDENTITY) if isinstance(one, Row))
+    return ((row.table, row.values) for row in backup.entries(folder.IDENTITY) if isinstance(row, Row))
 
 
 class _Logs:
@@ -208,25 +208,27 @@ def _restore_messages(
     backup: Reader, logs: _Logs, topics: KafkaTopics, partitioner: TopicPartitioner
 ) -> None:
     def messages(part: str) -> Iterator[Message]:
-        return (one for one in backup.entries(part) if isinstance(one, Message))
+        return (entry for entry in backup.entries(part) if isinstance(entry, Message))
 
     # Retained messages are given the offset 0 of their partition, so that any new publish replaces them.
     for partition in range(partitioner.partitions):
         logs.append(topics.publishes, PROBE_KEY.encode(), b"", [], partition)
-    for one in messages(folder.RETAINED):
-        position = retained_record.id_header(partitioner.partition(one.key or b""), 0)
+    for message in messages(folder.RETAINED):
+        position = retained_record.id_header(partitioner.partition(message.key or b""), 0)
         logs.append(
             topics.retained,
-            one.key,
-            one.payload,
-            [*one.headers, retained_record.subscriptions_header({}), position],
+            message.key,
+            message.payload,
+            [*message.headers, retained_record.subscriptions_header({}), position],
         )
-    for one in messages(folder.DELAYED):
-        topic = (one.key or b"").partition(b"\0")[0]
-        logs.append(topics.delayed, one.key, one.payload, one.headers, partitioner.partition(topic))
+    for message in messages(folder.DELAYED):
+        topic = (message.key or b"").partition(b"\0")[0]
+        logs.append(
+            topics.delayed, message.key, message.payload, message.headers, partitioner.partition(topic)
+        )
     logs.discard_earlier(topics.inbox)
-    for one in messages(folder.INBOX):
-        logs.append(topics.inbox, one.key, one.payload, one.headers)
+    for message in messages(folder.INBOX):
+        logs.append(topics.inbox, message.key, message.payload, message.headers)
 
 
 @dataclass
@@ -300,17 +302,20 @@ class _Queues:
         received = tuple(queue.packet_ids)
         if received and not is_application:
             self._event(queue, EventKind.RECEIVED, received)
-        filters, has_left_group = {one.filter for one in session.subscriptions}, False
+        filters, has_left_group = {subscription.filter for subscription in session.subscriptions}, False
         for message in messages:
             self._enqueue(queue, message, message.packet_id)
             has_left_group |= is_group(message.filter) and message.filter not in filters
         record = _session_record(session, queue.packet_ids, received, has_left_group)
         parts: dict[bytes, SessionRecord | SessionPart] = {
             session_record.session_key(client_id): record,
-            **{session_record.subscription_key(client_id, one.filter): one for one in session.subscriptions},
             **{
-                session_record.exchange_key(client_id, one): InboundExchange(one, "confirmed")
-                for one in session.inbound
+                session_record.subscription_key(client_id, subscription.filter): subscription
+                for subscription in session.subscriptions
+            },
+            **{
+                session_record.exchange_key(client_id, exchange): InboundExchange(exchange, "confirmed")
+                for exchange in session.inbound
             },
         }
         if is_application:
@@ -329,10 +334,12 @@ class _Queues:
     def _subscribe(self, session: Session, is_application: bool) -> None:
         topic = self._topics.subscriptions
         kind = subscription_record.APPLICATION_KIND if is_application else subscription_record.DEVICE_KIND
-        for one in session.subscriptions:
-            record = record_of(session.client_id, _NODE, one, kind, online=not is_group(one.filter))
-            key = subscription_record.encode_key(session.client_id, one.filter)
-            partition = subscription_partition(one.filter, self._logs.partitions(topic))
+        for subscription in session.subscriptions:
+            record = record_of(
+                session.client_id, _NODE, subscription, kind, online=not is_group(subscription.filter)
+            )
+            key = subscription_record.encode_key(session.client_id, subscription.filter)
+            partition = subscription_partition(subscription.filter, self._logs.partitions(topic))
             self._logs.append(topic, key, subscription_record.encode_value(record), [], partition)
 
     def _persisted(self, key: bytes) -> _Queue:

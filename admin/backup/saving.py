@@ -94,7 +94,7 @@ def save(
             was_quiet and is_forwarded and bool(router_seconds) and not _running_nodes(settings),
             list(settings.rules.patterns),
             packet_limit(record_limit(kafka, topics.publishes)),
-            {one.name: one.value for one in recorded if one is not None},
+            {setting.name: setting.value for setting in recorded if setting is not None},
             writer.files,
             settings.tenants.limits,
         )

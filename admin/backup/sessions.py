@@ -52,13 +52,13 @@ class StoredSession:
     _packet_ids: dict[int, int] = field(init=False)
 
     def __post_init__(self) -> None:
-        self.subscriptions = {one.filter: one for one in self.parts if isinstance(one, Subscription)}
+        self.subscriptions = {part.filter: part for part in self.parts if isinstance(part, Subscription)}
         self._packet_ids = session_event.by_offset(self.record.packet_ids)
 
     @property
     def progress(self) -> Progress | None:
         """An APPLICATION's position; None if it has never read."""
-        return next((one for one in self.parts if isinstance(one, Progress)), None)
+        return next((part for part in self.parts if isinstance(part, Progress)), None)
 
     @property
     def is_sent_unknown(self) -> bool:
@@ -79,12 +79,12 @@ class StoredSession:
             record.expiry,
             record.connected_at_ms,
             now_ms if record.state == CONNECTED else record.ended_at_ms,
-            [replace(one, floors=()) for one in self.subscriptions.values()],
+            [replace(subscription, floors=()) for subscription in self.subscriptions.values()],
             # The client repeats the PUBLISH of an unconfirmed exchange.
             [
-                one.packet_id
-                for one in self.parts
-                if isinstance(one, InboundExchange) and one.state == "confirmed"
+                part.packet_id
+                for part in self.parts
+                if isinstance(part, InboundExchange) and part.state == "confirmed"
             ],
             received,
             self.is_sent_unknown,
@@ -101,9 +101,9 @@ class StoredSession:
     @property
     def will(self) -> DelayedWill | None:
         """The will whose delay is running."""
-        for one in self.parts:
-            if isinstance(one, StoredWill) and one.connection == self.record.connection:
-                will, due_at_ms = one.will, one.due_at_ms
+        for part in self.parts:
+            if isinstance(part, StoredWill) and part.connection == self.record.connection:
+                will, due_at_ms = part.will, part.due_at_ms
                 if self.record.state == LINGERING:
                     due_at_ms = self.record.ended_at_ms + 1_000 * will.delay
                 if due_at_ms is not None:
@@ -195,12 +195,12 @@ class _Partition:
                     self.apply(client_id, lost)
                 session = None
             parts = [
-                one
-                for one in self._clients.pop(client_id).values()
-                if not isinstance(one, SessionRecord | None)
+                part
+                for part in self._clients.pop(client_id).values()
+                if not isinstance(part, SessionRecord | None)
             ]
-            for one in parts:
-                if isinstance(one, PendingReturn) and (one.client_type == APPLICATION or one.has_ended):
-                    yield Returning(client_id, one)
+            for part in parts:
+                if isinstance(part, PendingReturn) and (part.client_type == APPLICATION or part.has_ended):
+                    yield Returning(client_id, part)
             if session:
                 yield StoredSession(client_id, session, parts)

@@ -64,9 +64,9 @@ class Target:
             )
         used = [
             (name, number)
-            for name, one in found.items()
+            for name, state in found.items()
             if name not in (topics.states, topics.clock)
-            for number in range(one.partitions)
+            for number in range(state.partitions)
         ]
         if used and not self.is_repeated and any(Offsets(self.kafka, committed=False).ends_of(used).values()):
             raise AdminError(
@@ -89,7 +89,7 @@ class Target:
         saved = OrderingRules(tuple(manifest.ordering_rules))
         establish_rules(administration, topics, None if self._found else saved, replication)
         wanted = shared_topics(topics, self._found, partitions or DEFAULT_PARTITIONS, client_partitions)
-        administration.create([one for one in wanted if one.name == topics.states], replication)
+        administration.create([topic for topic in wanted if topic.name == topics.states], replication)
         agreement = Agreement(self._log.read())
         for name, value in {RESTORE: manifest.id, **manifest.settings}.items():
             agreement.change(RecordedSetting(name, value, _AUTHOR))

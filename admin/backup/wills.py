@@ -14,9 +14,9 @@ from admin.backup.sessions import StoredSession, read_sessions
 def read_wills(logs: Logs, now_ms: int) -> dict[str, Session]:
     """By client id, the sessions whose will's delay is running, without their other state."""
     return {
-        one.client_id: replace(one.entry([], {}, now_ms), subscriptions=[], inbound=[])
-        for one in read_sessions(logs, now_ms)
-        if isinstance(one, StoredSession) and one.will
+        entry.client_id: replace(entry.entry([], {}, now_ms), subscriptions=[], inbound=[])
+        for entry in read_sessions(logs, now_ms)
+        if isinstance(entry, StoredSession) and entry.will
     }
 
 
@@ -30,4 +30,4 @@ def with_wills(entries: Iterable[Entry], earlier: dict[str, Session]) -> Iterato
                 entry.will = entry.will or before.will
         yield entry
     # These sessions have ended. Restored, they expire at once, which publishes their wills.
-    yield from (replace(one, expiry=1) for one in unseen.values())
+    yield from (replace(will, expiry=1) for will in unseen.values())

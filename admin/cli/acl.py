@@ -53,9 +53,11 @@ def list_rules(
     """List the rules of all credentials, or of one."""
     listing: Listing[Credentials] = Listing(
         ("credentials", "publish", "subscribe"),
-        lambda one: (plain(one.name), *both_lists(one.rules)),
-        lambda one: {"name": one.name, "rules": rules_fields(one.rules)},
-        warnings=lambda one: (f"{one.name}: {warning}" for warning in syntax_warnings(one.rules)),
+        lambda credentials: (plain(credentials.name), *both_lists(credentials.rules)),
+        lambda credentials: {"name": credentials.name, "rules": rules_fields(credentials.rules)},
+        warnings=lambda credentials: (
+            f"{credentials.name}: {warning}" for warning in syntax_warnings(credentials.rules)
+        ),
     )
     with identity_database(database) as stored:
         listed = stored.credentials.scan() if name is None else [stored.credentials.get(name)]
@@ -103,7 +105,7 @@ def remove(
         listed = patterns_of(rules, action) or ()
         if rule not in listed:
             raise AdminError(f"{name} has no such pattern: `sluicemq acl list {name}` shows its rules.")
-        return with_patterns(rules, action, tuple(one for one in listed if one != rule))
+        return with_patterns(rules, action, tuple(kept for kept in listed if kept != rule))
 
     left = patterns_of(_change(database, name, without).rules, action)
     marker, text = split_rule(rule)
@@ -164,23 +166,23 @@ def check(
 ) -> None:
     """Check whether an action is allowed, and show the matching rule; exit status 1 if it is denied."""
     with identity_database(database) as stored:
-        one = stored.credentials.get(name)
-    if not one.is_enabled:
+        credentials = stored.credentials.get(name)
+    if not credentials.is_enabled:
         notify(f"Warning: {name} is disabled, so its clients cannot connect.")
-    if client_id is None and isinstance(one, BasicCredentials):
-        client_id = one.client_id
-    if isinstance(one, BasicCredentials) and one.username is None:
+    if client_id is None and isinstance(credentials, BasicCredentials):
+        client_id = credentials.client_id
+    if isinstance(credentials, BasicCredentials) and credentials.username is None:
         username = ""  # these credentials do not verify the user name, so rules ignore it
-    elif username is None and isinstance(one, BasicCredentials | ScramCredentials):
-        username = one.username
-    used = placeholders(one.rules)
+    elif username is None and isinstance(credentials, BasicCredentials | ScramCredentials):
+        username = credentials.username
+    used = placeholders(credentials.rules)
     for placeholder, value, option in (
         (CLIENT_ID, client_id, "--client-id"),
         (USERNAME, username, "--username"),
     ):
         if placeholder in used and value is None:
             raise UsageError(f"The rules of {name} use {placeholder}: give {option}.")
-    permissions = Permissions(one.rules, client_id or "", username)
+    permissions = Permissions(credentials.rules, client_id or "", username)
     by = permissions.publish(topic) if action is Action.PUBLISH else permissions.subscribe(topic)
     if by == WITHHOLD:
         out.print("allowed, but the messages of topics that the rules do not allow are withheld")
@@ -189,7 +191,7 @@ def check(
         out.print("denied: the subscription is accepted, but all its messages are withheld")
         raise typer.Exit(1)
     if by is None:
-        has_deny = any(rule.startswith(DENY) for rule in patterns_of(one.rules, action) or ())
+        has_deny = any(rule.startswith(DENY) for rule in patterns_of(credentials.rules, action) or ())
         out.print(
             f"denied: no pattern allows it{', or a deny rule overlaps it' if has_deny else ''}", markup=False
         )

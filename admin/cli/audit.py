@@ -25,10 +25,18 @@ def list_entries(
     """List the audit trail, newest first."""
     listing: Listing[AuditEntry] = Listing(
         ("when", "who", "through", "from", "what", "action", "details"),
-        lambda one: (
-            point_in_time(one.at_ms),
+        lambda entry: (
+            point_in_time(entry.at_ms),
             *map(
-                plain, (one.user, one.source, one.address, one.summary, one.action, assignments(one.details))
+                plain,
+                (
+                    entry.user,
+                    entry.source,
+                    entry.address,
+                    entry.summary,
+                    entry.action,
+                    assignments(entry.details),
+                ),
             ),
         ),
         asdict,

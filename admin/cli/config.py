@@ -51,7 +51,9 @@ def show(
     select_file(config)
     unknown = unknown_names(table_flags(context))
     rows = [
-        row for row in _rows({one.name for one in unknown}) if not changed or row.source is not Source.DEFAULT
+        row
+        for row in _rows({unknown_name.name for unknown_name in unknown})
+        if not changed or row.source is not Source.DEFAULT
     ]
     if as_json:
         typer.echo(json.dumps([asdict(row) for row in rows], default=str))
@@ -61,7 +63,7 @@ def show(
         for row in rows:
             table.add_row(row.key, _text(row.value), row.source.value, row.variable)
         out.print(table)
-    warn_unknown(one for one in unknown if not one.is_fatal)
+    warn_unknown(unknown_name for unknown_name in unknown if not unknown_name.is_fatal)
     reject_fatal(unknown)
     check_named_files()
     _validate()

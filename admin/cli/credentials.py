@@ -88,20 +88,20 @@ def list_credentials(
 def show(name: Name, database: DatabaseUrl) -> None:
     """Show the details of the named credentials, without secrets."""
     with identity_database(database) as stored:
-        one = stored.credentials.get(name)
-    publish, subscribe = both_lists(one.rules)
+        credentials = stored.credentials.get(name)
+    publish, subscribe = both_lists(credentials.rules)
     table = Table(show_header=False)
-    table.add_row("name", plain(one.name))
-    table.add_row("kind", one.kind)
-    table.add_row("type", one.client_type)
-    table.add_row("for", _identifiers(one))
-    table.add_row("authentication", _authentication_method(one))
+    table.add_row("name", plain(credentials.name))
+    table.add_row("kind", credentials.kind)
+    table.add_row("type", credentials.client_type)
+    table.add_row("for", _identifiers(credentials))
+    table.add_row("authentication", _authentication_method(credentials))
     table.add_row("publish", publish)
     table.add_row("subscribe", subscribe)
-    table.add_row("state", "enabled" if one.is_enabled else "disabled")
-    table.add_row("limits", "\n".join(one.limits.described()) or "none of their own")
+    table.add_row("state", "enabled" if credentials.is_enabled else "disabled")
+    table.add_row("limits", "\n".join(credentials.limits.described()) or "none of their own")
     out.print(table)
-    _warn_about_rules(one)
+    _warn_about_rules(credentials)
 
 
 @app.command()
@@ -209,8 +209,8 @@ def add_scram(
 def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = False) -> None:
     """Prompt for a new password. Connected clients stay connected."""
     with identity_database(database) as stored:
-        one = stored.credentials.get(name)
-        if isinstance(one, X509Credentials):
+        credentials = stored.credentials.get(name)
+        if isinstance(credentials, X509Credentials):
             raise UsageError(f"{name} has no password: its clients authenticate with a certificate.")
         stored.credentials.set_password(name, read_password(from_stdin=password_stdin))
     notify(f"Changed the password of {name}")
@@ -311,37 +311,52 @@ def _add(database: str, credentials: Credentials) -> None:
     _warn_about_rules(credentials)
 
 
-def _warn_about_rules(one: Credentials) -> None:
-    for warning in syntax_warnings(one.rules):
+def _warn_about_rules(credentials: Credentials) -> None:
+    for warning in syntax_warnings(credentials.rules):
         notify(f"Warning: {warning}")
-    for name in sorted(unproven_placeholders(one)):
+    for name in sorted(unproven_placeholders(credentials)):
         what = "a client can choose any value" if name == CLIENT_ID else "rules that use it allow nothing"
         notify(f"Warning: these credentials do not verify {name}, so {what}.")
 
 
-def _cells(one: Credentials) -> tuple[Text, ...]:
-    name = plain(one.name) if one.is_enabled else plain(one.name).append(" (disabled)", "yellow")
-    return name, plain(one.kind), plain(one.client_type), _identifiers(one), *both_lists(one.rules)
+def _cells(credentials: Credentials) -> tuple[Text, ...]:
+    name = (
+        plain(credentials.name)
+        if credentials.is_enabled
+        else plain(credentials.name).append(" (disabled)", "yellow")
+    )
+    return (
+        name,
+        plain(credentials.kind),
+        plain(credentials.client_type),
+        _identifiers(credentials),
+        *both_lists(credentials.rules),
+    )
 
 
-def _identifiers(one: Credentials) -> Text:
+def _identifiers(credentials: Credentials) -> Text:
     names: list[tuple[str, str | None]]
-    match one:
+    match credentials:
         case BasicCredentials():
-            names = [("client id", one.client_id), ("user name", one.username)]
+            names = [("client id", credentials.client_id), ("user name", credentials.username)]
         case X509Credentials():
-            names = [("common name pattern" if one.is_pattern else "common name", one.common_name)]
+            names = [
+                ("common name pattern" if credentials.is_pattern else "common name", credentials.common_name)
+            ]
         case ScramCredentials():
-            names = [("user name", one.username)]
-    names += ("client id prefix", one.client_id_prefix or None), ("mount point", one.mount_point or None)
+            names = [("user name", credentials.username)]
+    names += (
+        ("client id prefix", credentials.client_id_prefix or None),
+        ("mount point", credentials.mount_point or None),
+    )
     return Text("\n").join(Text(f"{what} ").append(plain(name)) for what, name in names if name is not None)
 
 
-def _authentication_method(one: Credentials) -> str:
-    match one:
+def _authentication_method(credentials: Credentials) -> str:
+    match credentials:
         case BasicCredentials():
-            return "none" if one.password_hash is None else "password"
+            return "none" if credentials.password_hash is None else "password"
         case X509Credentials():
             return "certificate"
         case ScramCredentials():
-            return ", ".join(sorted(one.verifiers))
+            return ", ".join(sorted(credentials.verifiers))

@@ -43,12 +43,12 @@ Scan = Annotated[
 
 _LISTING = Listing[DeadLetter](
     ("offset", "diverted", "topic", "id", "reason"),
-    lambda one: (
-        plain("" if one.offset is None else str(one.offset)),
-        point_in_time(one.at_ms),
-        plain(one.document.topic),
-        plain(one.document.id),
-        plain(one.document.error),
+    lambda letter: (
+        plain("" if letter.offset is None else str(letter.offset)),
+        point_in_time(letter.at_ms),
+        plain(letter.document.topic),
+        plain(letter.document.id),
+        plain(letter.document.error),
     ),
     DeadLetter.summary,
     if_empty="There is no dead letter.",
@@ -71,7 +71,7 @@ def list_dead_letters(
     since_ms = parse_time(since, "--from") or 0
     with _opened(name, kafka, kafka_config, topic_prefix) as letters:
         found = letters.among_all_messages(since_ms) if scan else letters.since(since_ms)
-        _LISTING.print((one.without_content() for one in found), search, limit, as_json=as_json)
+        _LISTING.print((letter.without_content() for letter in found), search, limit, as_json=as_json)
 
 
 @app.command()

@@ -153,6 +153,6 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     }
     out.print(latency_table(situations))
     out.print(pause_line(outcome))
-    worst = next((one for one in (outcome, from_edge, from_gateway) if not one.holds), outcome)
+    worst = next((verdict for verdict in (outcome, from_edge, from_gateway) if not verdict.holds), outcome)
     out.print(closing_line(worst), style="green" if worst.holds else "bold red")
     return worst.holds

@@ -100,8 +100,10 @@ def _summary(messages: list[dict[str, Any]]) -> str:
         return "No recent message matches."
     effects = list(map(_effect, messages))
     counts = ", ".join(f"{effects.count(effect)} {effect}" for effect in ("unchanged", "changed", "dropped"))
-    summary = f"Recent messages: {counts}; rules added {sum(len(one['derived']) for one in messages)}."
-    failed = sum(bool(one["failures"]) for one in messages)
+    summary = (
+        f"Recent messages: {counts}; rules added {sum(len(message['derived']) for message in messages)}."
+    )
+    failed = sum(bool(message["failures"]) for message in messages)
     return f"{summary} Hooks failed on {failed} of them." if failed else summary
 
 

@@ -121,7 +121,9 @@ def _next_port(address: Address) -> str:
 
 
 def _show(outcomes: list[Outcome]) -> None:
-    for one in outcomes:
-        out.print(f"{'ok' if one.is_working else 'FAILED':6} {one.name}: {one.text}", soft_wrap=True)
-    if failed := sum(not one.is_working for one in outcomes):
+    for outcome in outcomes:
+        out.print(
+            f"{'ok' if outcome.is_working else 'FAILED':6} {outcome.name}: {outcome.text}", soft_wrap=True
+        )
+    if failed := sum(not outcome.is_working for outcome in outcomes):
         raise AdminError(f"The file is valid, but {failed} of {len(outcomes)} connections failed.")

@@ -49,18 +49,18 @@ class Listing(Generic[_Entry]):
     def print(self, entries: Iterable[_Entry], search: str, limit: int | None, *, as_json: bool) -> None:
         """Print the first `limit` entries that contain `search`, and say on stderr if there are more."""
         wanted = search.casefold()
-        matching = (one for one in entries if not wanted or _contains(self.fields(one), wanted))
+        matching = (entry for entry in entries if not wanted or _contains(self.fields(entry), wanted))
         warnings: DiskList[str] = DiskList()
         shown = self._collecting(warnings, islice(matching, limit and min(limit, sys.maxsize)))
         first = list(islice(shown, MAX_TABLE_ROWS + 1))
         if as_json:
-            sys.stdout.writelines(json.dumps(self.fields(one)) + "\n" for one in chain(first, shown))
+            sys.stdout.writelines(json.dumps(self.fields(entry)) + "\n" for entry in chain(first, shown))
         elif len(first) > MAX_TABLE_ROWS:
             sys.stdout.writelines(self._lines(first, shown))
         else:
             table = Table(*self.columns)
-            for one in first:
-                table.add_row(*self.cells(one))
+            for entry in first:
+                table.add_row(*self.cells(entry))
             out.print(table)
         sys.stdout.flush()
         for warning in warnings:
@@ -73,13 +73,15 @@ class Listing(Generic[_Entry]):
             notify(self.if_empty)
 
     def _collecting(self, warnings: DiskList[str], entries: Iterable[_Entry]) -> Iterator[_Entry]:
-        for one in entries:
-            warnings += self.warnings(one)
-            yield one
+        for entry in entries:
+            warnings += self.warnings(entry)
+            yield entry
 
     def _lines(self, first: list[_Entry], rest: Iterable[_Entry]) -> Iterator[str]:
         """Columns as wide as the first entries need; a longer cell shifts the rest of its line."""
-        rows = ([cell.plain.replace("\n", "; ") for cell in self.cells(one)] for one in chain(first, rest))
+        rows = (
+            [cell.plain.replace("\n", "; ") for cell in self.cells(entry)] for entry in chain(first, rest)
+        )
         head = [self.columns, *islice(rows, len(first))]
         widths = [min(max(map(cell_len, column)), _MAX_PADDED_WIDTH) for column in zip(*head, strict=True)]
         for row in chain(head, rows):
@@ -93,4 +95,4 @@ def _contains(value: object, wanted: str) -> bool:
         return not isinstance(value, Enum) and wanted in value.casefold()
     if isinstance(value, Mapping):
         value = list(value.values())
-    return isinstance(value, list | tuple) and any(_contains(one, wanted) for one in value)
+    return isinstance(value, list | tuple) and any(_contains(element, wanted) for element in value)

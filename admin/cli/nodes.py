@@ -73,7 +73,7 @@ def _follow(cluster: ObservedCluster, node: str, rate: float, *, until_empty: bo
     """Print the node's reports until they show the request, and if wanted until it has no clients."""
     reports, shown = set[int](), None
     while True:
-        state, seen = next(one for one in cluster.states.view.gateways() if one[0].node == node)
+        state, seen = next(report for report in cluster.states.view.gateways() if report[0].node == node)
         reports.add(state.at_ms)
         if state.drain_rate == rate:
             if state.connections != shown:

@@ -92,11 +92,11 @@ def list_entities(
         found, stored = entities.list(), entities.stored
     columns: list[str | Column] = ["filter", "partitions", Column("Kafka topic", no_wrap=True)]
     table = Table(*columns) if stored is None else Table(*columns, "mismatch")
-    for one in found:
-        cells: list[str | Text] = [plain(one.filter or "?"), str(one.partitions), one.topic]
-        table.add_row(*cells) if stored is None else table.add_row(*cells, one.difference)
+    for entity in found:
+        cells: list[str | Text] = [plain(entity.filter or "?"), str(entity.partitions), entity.topic]
+        table.add_row(*cells) if stored is None else table.add_row(*cells, entity.difference)
     out.print(table)
-    if stored is not None and any(one.difference for one in found):
+    if stored is not None and any(entity.difference for entity in found):
         notify("Kafka and the database differ: run `sluicemq share reconcile`.")
 
 

@@ -105,7 +105,7 @@ class Page:
         dropped = Text(f"{number(messages.dropped_per_s)} messages/s")
         if messages.dropped_per_s:
             dropped.stylize(_BAD)
-        in_all = sum(one.count for one in overview.drops)
+        in_all = sum(drops.count for drops in overview.drops)
         table.add_row("dropped", dropped, f"{number(in_all)} in all" if in_all else "")
         total = "?" if sessions.total is None else number(sessions.total)
         table.add_row(
@@ -117,8 +117,12 @@ class Page:
         generation = "" if router.generation is None else f", generation {router.generation}"
         rolled = f"{counted(router.rollovers, 'rollover')}, {counted(router.restarts, 'restart')}"
         table.add_row("router", Text.assemble(state, generation), rolled)
-        for one in overview.routers if len(overview.routers) > 1 else ():
-            table.add_row("", plain(one.router_id), Text("active", "green") if one.is_active else _state(one))
+        for listed_router in overview.routers if len(overview.routers) > 1 else ():
+            table.add_row(
+                "",
+                plain(listed_router.router_id),
+                Text("active", "green") if listed_router.is_active else _state(listed_router),
+            )
         p50, p99 = (_ms(value) for value in (router.latency_p50_ms, router.latency_p99_ms))
         backlog = "?" if router.backlog is None else number(router.backlog)
         table.add_row("latency", f"p50 {p50}, p99 {p99}", f"{backlog} messages behind")
@@ -142,8 +146,10 @@ def _state(component: Node | RouterDetails | RouterInstance | SinkSummary | Inte
 
 def _versions(nodes: Sequence[Node], routers: Sequence[RouterInstance]) -> dict[str, list[str]]:
     """The running nodes and routers by their version."""
-    running = [(one.version, one.node) for one in nodes if one.state in _STYLES]
-    running += [(one.version, one.router_id or "router") for one in routers if one.state in _STYLES]
+    running = [(node.version, node.node) for node in nodes if node.state in _STYLES]
+    running += [
+        (router.version, router.router_id or "router") for router in routers if router.state in _STYLES
+    ]
     found: dict[str, list[str]] = {}
     for version, name in sorted(running):
         if version:
@@ -215,14 +221,14 @@ def _drops(drops: Drops) -> Text:
     return Text.assemble(("dropped ", "bold"), plain(line))
 
 
-def dropped_of_one(one: MostDropped) -> Text:
+def dropped_of_one(drops: MostDropped) -> Text:
     """What one client or share group has lost, and why."""
     return Text.assemble(
-        (f"{one.kind} ", "bold"),
-        plain(f"{one.name!r}: {amount(one.reason, one.count)} dropped, last at "),
-        point_in_time(one.last_at_ms),
+        (f"{drops.kind} ", "bold"),
+        plain(f"{drops.name!r}: {amount(drops.reason, drops.count)} dropped, last at "),
+        point_in_time(drops.last_at_ms),
         "\n  ",
-        plain(one.description),
+        plain(drops.description),
     )
 
 
@@ -250,21 +256,26 @@ def _spools(nodes: Sequence[Node]) -> Iterator[Text]:
             yield Text.assemble(("spool ", "bold"), plain(node.node), f": {line}")
 
 
-def _integration(one: IntegrationSummary) -> Group:
+def _integration(integration: IntegrationSummary) -> Group:
     head = Text.assemble(
-        ("integration ", "bold"), plain(f"{one.name} ({one.kind}, {one.target}): "), _state(one)
+        ("integration ", "bold"),
+        plain(f"{integration.name} ({integration.kind}, {integration.target}): "),
+        _state(integration),
     )
-    workers = f"worker {one.worker}" if one.worker else "no active worker"
+    workers = f"worker {integration.worker}" if integration.worker else "no active worker"
     details = [
-        plain(f"{workers}, standby {listed(one.standbys)}" if one.standbys else workers),
+        plain(f"{workers}, standby {listed(integration.standbys)}" if integration.standbys else workers),
         Text(
-            f"backlog {'?' if one.backlog is None else number(one.backlog)}, forwarded {number(one.forwarded)},"
-            f" dead letters {number(one.dead_letters)}, dropped {number(one.dropped)}"
+            f"backlog {'?' if integration.backlog is None else number(integration.backlog)},"
+            f" forwarded {number(integration.forwarded)},"
+            f" dead letters {number(integration.dead_letters)}, dropped {number(integration.dropped)}"
         ),
     ]
-    details += [plain(f"refused {check.name}: {check.reason}") for check in one.refused]
-    if one.last_error:
-        details.append(plain(f"last error {point_in_time(one.last_error_at_ms)}: {one.last_error}"))
+    details += [plain(f"refused {check.name}: {check.reason}") for check in integration.refused]
+    if integration.last_error:
+        details.append(
+            plain(f"last error {point_in_time(integration.last_error_at_ms)}: {integration.last_error}")
+        )
     return Group(head, Padding.indent(Group(*details), 2))
 
 

@@ -157,7 +157,7 @@ def create(
         _print(differences)
         notify("Warning: existing topics differ.", *_remedies(names, differences))
     required = {topic.name for topic in topics}
-    if any(one.topic in required and not is_advisory(one) for one in differences):
+    if any(difference.topic in required and not is_advisory(difference) for difference in differences):
         raise typer.Exit(1)
 
 
@@ -196,7 +196,7 @@ def check(
         audit = _audit(administration, names, replication_factor, max_packet_size)
         if names.states in audit.found:
             notify(_rules_line(administration, names, rules))
-        planned = [administration.overrides.apply(sized_for(one, audit.packet_bytes)) for one in topics]
+        planned = [administration.overrides.apply(sized_for(topic, audit.packet_bytes)) for topic in topics]
         problems = [*cluster_problems(admin, names, planned), *group_problems(admin.connection, names)]
         warnings = [f"Warning: {text}" for text in (*version_warnings(admin), *access_warnings(admin, names))]
     if differences := audit.differences(topics):
@@ -227,9 +227,10 @@ def repair(
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         audit = _audit(administration, names, replication_factor, max_packet_size)
         obstacles = {
-            one: obstacle(audit, one) for one in audit.differences(shared_topics(names, audit.found))
+            difference: obstacle(audit, difference)
+            for difference in audit.differences(shared_topics(names, audit.found))
         }
-        changes = [one for one, reason in obstacles.items() if reason is None]
+        changes = [obstacle for obstacle, reason in obstacles.items() if reason is None]
         replicas = plan_replicas(audit, administration.admin.brokers())
         if changes:
             _print(changes)
@@ -242,7 +243,7 @@ def repair(
                     f"Adding replicas to {len(replicas)} partitions; waiting for Kafka to copy their data …"
                 )
             repair_topics(administration.admin, audit, changes, replicas)
-            notify(f"Repaired {len({one.topic for one in changes})} topics.")
+            notify(f"Repaired {len({change.topic for change in changes})} topics.")
     if remaining := [reason for reason in obstacles.values() if reason]:
         notify(*remaining)
         raise typer.Exit(1)
@@ -335,12 +336,14 @@ def _audit(
 
 def _remedies(names: KafkaTopics, differences: list[Difference]) -> Iterator[str]:
     """Only those that help with these differences."""
-    settings = {one.setting for one in differences}
+    settings = {difference.setting for difference in differences}
     if "topic" in settings:
         yield "`sluicemq topics create` adds missing topics."
     if settings - {"topic", "partitions"}:
         yield "`sluicemq topics repair` corrects settings and replication."
-    if counts := {one.topic: one.found for one in differences if one.setting == "partitions"}:
+    if counts := {
+        difference.topic: difference.found for difference in differences if difference.setting == "partitions"
+    }:
         flags = " ".join(
             f"{flag} {counts[topic]}"
             for attribute, flag in _PARTITION_FLAGS.items()

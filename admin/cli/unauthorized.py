@@ -52,6 +52,6 @@ def clear(database: DatabaseUrl) -> None:
         notify(f"Removed {stored.unauthorized.clear()} from the list")
 
 
-def _cells(one: Unauthorized) -> tuple[Text, ...]:
-    texts = (one.client_id, one.address, one.username, one.reason)
-    return *map(plain, texts), point_in_time(one.at_ms), plain(str(one.attempts))
+def _cells(client: Unauthorized) -> tuple[Text, ...]:
+    texts = (client.client_id, client.address, client.username, client.reason)
+    return *map(plain, texts), point_in_time(client.at_ms), plain(str(client.attempts))

@@ -357,6 +357,6 @@ def request_stop(_number: int, _frame: FrameType | None) -> None:
 
 def _topic_filters(given: list[str] | None, flag: str) -> tuple[str, ...]:
     try:
-        return tuple(TopicPattern.parse(one).filter for one in given or ())
+        return tuple(TopicPattern.parse(pattern).filter for pattern in given or ())
     except TopicError as error:
         raise typer.BadParameter(str(error), param_hint=flag) from None

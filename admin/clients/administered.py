@@ -159,7 +159,9 @@ class AdministeredClients:
         # An exclusive claim and its subscription are two records, which can arrive in either order.
         removed = {filter, filter.removeprefix(EXCLUSIVE_PREFIX)}
         self._await(
-            lambda: all(self.view.subscriptions.get(client_id, one) is None for one in removed),
+            lambda: all(
+                self.view.subscriptions.get(client_id, removed_filter) is None for removed_filter in removed
+            ),
             "the subscription was removed but is still visible",
         )
 
@@ -293,8 +295,14 @@ def _valid(filter: str) -> str:
     return filter
 
 
-def _options(one: Subscription | SubscriptionRecord) -> tuple[object, ...]:
-    return one.qos, one.no_local, one.retain_as_published, one.retain_handling, one.subscription_id or None
+def _options(subscription: Subscription | SubscriptionRecord) -> tuple[object, ...]:
+    return (
+        subscription.qos,
+        subscription.no_local,
+        subscription.retain_as_published,
+        subscription.retain_handling,
+        subscription.subscription_id or None,
+    )
 
 
 def _no_session(client_id: str) -> NotFoundError:

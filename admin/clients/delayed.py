@@ -83,10 +83,16 @@ class DelayedMessages:
     ) -> tuple[int, list[DelayedMessage]]:
         """The number of messages whose topic matches a `search.matcher` pattern, and one page, soonest first."""
         is_match = matcher(search)
-        found = [one.message for one in self._pending.values() if not search or is_match(one.message.topic)]
+        found = [
+            pending.message
+            for pending in self._pending.values()
+            if not search or is_match(pending.message.topic)
+        ]
         if tenant is not None:
             found = [message for message in found if tenant.own_topic(message.topic)]
-        return len(found), heapq.nsmallest(offset + limit, found, key=lambda one: one.due_at_ms)[offset:]
+        return len(found), heapq.nsmallest(offset + limit, found, key=lambda message: message.due_at_ms)[
+            offset:
+        ]
 
     def _end(self, key: bytes, outcome: Outcome) -> None:
         if pending := self._pending.pop(key, None):

@@ -154,7 +154,9 @@ class KafkaFollower:
         self._contacted_at = time.monotonic()
         partitions = [(topic, number) for topic, count in counts.items() for number in range(count)]
         reader = LogReader(self._kafka, "view", self._take, with_ends=True, batch_size=_BATCH_SIZE)
-        reader.start(TopicPartition(*one, self._positions.get(one, 0)) for one in partitions)
+        reader.start(
+            TopicPartition(*partition, self._positions.get(partition, 0)) for partition in partitions
+        )
         try:
             offsets = Offsets(self._kafka, is_cancelled=self._stopping.is_set)
             while not self._stopping.is_set() and reader.failure is None:

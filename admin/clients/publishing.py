@@ -62,8 +62,8 @@ def due_in(topic: str) -> tuple[str, int]:
 def _property_bytes(record: PublishRecord) -> int:
     """What the MQTT properties add to a record. The broker's own headers do not count against the packet limit."""
     whole, bare = (
-        sum(len(name) + len(value) for name, value in publish_record.encode_headers(one))
-        for one in (record, PublishRecord(record.topic, b"", qos=record.qos, retain=record.retain))
+        sum(len(name) + len(value) for name, value in publish_record.encode_headers(variant))
+        for variant in (record, PublishRecord(record.topic, b"", qos=record.qos, retain=record.retain))
     )
     return whole - bare
 

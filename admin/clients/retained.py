@@ -141,7 +141,7 @@ class RetainedMessages:
             names = sorted(names, key=lambda name: by(self._places[name]), reverse=query.descending)
         elif query.descending:
             names = names[::-1]
-        return len(names), [one for name in names[offset : offset + limit] if (one := self.get(name))]
+        return len(names), [message for name in names[offset : offset + limit] if (message := self.get(name))]
 
     def _message(self, held: Retained) -> RetainedMessage:
         place = self._places[held.topic]

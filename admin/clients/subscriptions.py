@@ -120,11 +120,11 @@ class SubscriptionsView:
         """The groups that have members, sorted; `search` is a `search.matcher` pattern for the whole filter."""
         names, is_match, groups = self._names.ordered(self._options), matcher(search), []
         shared = map(self._record, names[_starting(names, SHARE_PREFIX)])
-        for (group, filter), records in groupby(shared, lambda one: (one.share_group, one.filter)):
+        for (group, filter), records in groupby(shared, lambda record: (record.share_group, record.filter)):
             members = list(records)
             if group is not None and (not search or is_match(members[0].subscribed_filter)):
-                online = sum(one.online for one in members)
-                applications = sum(one.kind == APPLICATION_KIND for one in members)
+                online = sum(member.online for member in members)
+                applications = sum(member.kind == APPLICATION_KIND for member in members)
                 groups.append(ShareGroup(group, filter, len(members), online, applications))
         return groups
 
@@ -183,7 +183,7 @@ class SubscriptionsView:
         if isinstance(held, set):
             held.remove(name)
         else:
-            held = self._by_client[client_id] = tuple(one for one in held if one != name)
+            held = self._by_client[client_id] = tuple(other for other in held if other != name)
         if not held:
             del self._by_client[client_id]
 
@@ -203,7 +203,9 @@ def _possible_filters(names: list[str], topic: str) -> Iterator[str]:
     starts = [""]
     for level in topic.split("/"):
         yield from (f"{start}#" for start in starts)
-        filters = {start + one for start in starts for one in (level, "+")}
-        starts = [f"{one}/" for one in filters if (found := _starting(names, f"{one}/")).start < found.stop]
+        filters = {start + choice for start in starts for choice in (level, "+")}
+        starts = [
+            f"{prefix}/" for prefix in filters if (found := _starting(names, f"{prefix}/")).start < found.stop
+        ]
     yield from filters
     yield from (f"{start}#" for start in starts)

@@ -176,7 +176,9 @@ class ObservedCluster:
     def forget_integration(self, name: str) -> None:
         """Remove a retired integration from the list, but not its session; the errors are those of `forget_sink`."""
         known = self.states.view.integrations()
-        _require_retired("integration", name, {one: current_worker(known[one])[1] for one in known})
+        _require_retired(
+            "integration", name, {integration: current_worker(known[integration])[1] for integration in known}
+        )
         self._forget("integration", name, *(integration_key(name, state.worker) for state, _ in known[name]))
 
     def close(self) -> None:

@@ -48,9 +48,15 @@ class DeadLetter:
 
     def without_content(self) -> DeadLetter:
         """Small enough to keep many."""
-        one = self.document
+        letter = self.document
         bare = Document(
-            one.id, one.time, one.topic, one.qos, one.retain, error=one.error, direction=one.direction
+            letter.id,
+            letter.time,
+            letter.topic,
+            letter.qos,
+            letter.retain,
+            error=letter.error,
+            direction=letter.direction,
         )
         return replace(self, document=bare)
 
@@ -99,7 +105,9 @@ class DeadLetters:
         for stop in range(kept.stop if end is None else min(end, kept.stop), kept.start, -_STEP):
             start = stop - _STEP
             letters = self._read(max(kept.start, start - _REPEATS_WITHIN), stop, kept.stop)
-            yield from reversed([one.without_content() for one in letters if (one.offset or 0) >= start])
+            yield from reversed(
+                [letter.without_content() for letter in letters if (letter.offset or 0) >= start]
+            )
 
     def since(self, at_ms: int) -> Iterator[DeadLetter]:
         """Oldest first, from a time on."""
@@ -130,9 +138,9 @@ class DeadLetters:
         remaining, count, ids, is_complete = iter(letters), 0, list[str](), False
         try:
             with self._kafka_errors(), closing(BatchWriter(self._kafka)) as writer:
-                while batch := [one.document for one in islice(remaining, _BATCH)]:
+                while batch := [letter.document for letter in islice(remaining, _BATCH)]:
                     count += len(batch)
-                    ids += [one.id for one in batch[: MOST_ITEMS - len(ids)]]
+                    ids += [letter.id for letter in batch[: MOST_ITEMS - len(ids)]]
                     self._append(writer, batch)
             is_complete = True
         finally:
@@ -146,13 +154,13 @@ class DeadLetters:
     def _append(self, writer: BatchWriter, batch: list[Document]) -> None:
         queue, reports = self._topics.application(self._client_id), list[KafkaError | None]()
         with writer.batch() as produce:
-            for one in batch:
+            for letter in batch:
                 try:
                     produce(
                         queue,
-                        one.payload_bytes,
+                        letter.payload_bytes,
                         _KEY,
-                        headers=resent_headers(self._name, one),
+                        headers=resent_headers(self._name, letter),
                         on_delivery=lambda error, _: reports.append(error),
                     )
                 except KafkaException as error:

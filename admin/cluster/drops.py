@@ -85,21 +85,21 @@ def most_dropped_of(
     reported += [("sink", sink.most_dropped) for sink, _ in view.sinks()]
     parts: dict[tuple[str, str, str], list[ClientDrops]] = defaultdict(list)
     for component, entries in reported:
-        for one in entries[:MAX_LISTED]:  # an edge is not trusted to keep the bounds
-            parts[component, shortened(one.name), shortened(one.reason)].append(one)
+        for entry in entries[:MAX_LISTED]:  # an edge is not trusted to keep the bounds
+            parts[component, shortened(entry.name), shortened(entry.reason)].append(entry)
     found = (
         MostDropped(
             "group" if is_group(name) else "client",
             name,
             reason,
             describe(component, name, reason),
-            sum(one.count for one in same),
-            max(one.last_at_ms for one in same),
+            sum(entry.count for entry in same),
+            max(entry.last_at_ms for entry in same),
         )
         for (component, name, reason), same in parts.items()
         if is_wanted(name)
     )
-    return sorted(found, key=lambda one: (-one.count, one.name))[:MAX_LISTED]
+    return sorted(found, key=lambda drops: (-drops.count, drops.name))[:MAX_LISTED]
 
 
 def drops_of(view: StateView) -> list[Drops]:
@@ -114,16 +114,19 @@ def drops_of(view: StateView) -> list[Drops]:
         )
         for (component, reason), by_name in counts.items()
     ]
-    return sorted(found, key=lambda one: (-one.count, one.description))
+    return sorted(found, key=lambda drops: (-drops.count, drops.description))
 
 
 def _reported(view: StateView) -> Iterator[tuple[str, str, str, int]]:
     for node, _ in view.gateways():
         yield from (("node", node.node, name, node.counters.get(name, 0)) for name in DROPPED)
     for router, _ in view.routers():
-        yield from (("router", router.router_id or "router", *one) for one in router.dropped.items())
+        yield from (
+            ("router", router.router_id or "router", *reason_and_count)
+            for reason_and_count in router.dropped.items()
+        )
     for sink, _ in view.sinks():
-        yield from (("sink", sink.name, *one) for one in sink.dropped.items())
+        yield from (("sink", sink.name, *reason_and_count) for reason_and_count in sink.dropped.items())
     for name, workers in view.integrations().items():
         yield from (("integration", name, "dropped", worker.dropped) for worker, _ in workers)
 

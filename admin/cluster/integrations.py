@@ -85,7 +85,7 @@ def _summary(workers: Workers) -> IntegrationSummary:
         target=state.target,
         state=UNRESPONSIVE if seen.liveness == UNRESPONSIVE else state.state,
         worker=state.worker if is_active else None,
-        standbys=[one.worker for one in running_workers(workers) if one.state == STANDBY],
+        standbys=[worker.worker for worker in running_workers(workers) if worker.state == STANDBY],
         seen_ms_ago=round(1000 * seen.seconds_ago),
         started_at_ms=state.started_at_ms,
         version=state.version,

@@ -166,7 +166,7 @@ def router_of(view: StateView) -> RouterDetails:
 
 def table_version(view: StateView) -> list[int | None]:
     """The table version confirmed by all running gateways, per partition of the subscription log."""
-    seen = [state.router.table_version for state, one in view.gateways() if one.liveness == ALIVE]
+    seen = [state.router.table_version for state, sighting in view.gateways() if sighting.liveness == ALIVE]
     known = [versions for versions in seen if versions]
     partitions = max(map(len, known), default=0)
     return [

@@ -165,24 +165,24 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
 def total(rates: Sequence[Rates]) -> Rates:
     """The sum of rates."""
     return Rates(
-        round(sum(one.in_per_s for one in rates), 1),
-        round(sum(one.out_per_s for one in rates), 1),
-        round(sum(one.dropped_per_s for one in rates), 1),
+        round(sum(node_rates.in_per_s for node_rates in rates), 1),
+        round(sum(node_rates.out_per_s for node_rates in rates), 1),
+        round(sum(node_rates.dropped_per_s for node_rates in rates), 1),
     )
 
 
 def summary(view: StateView) -> RouterSummary:
     """Summarize the router's state."""
     seen = [state.router for state, seen in view.gateways() if seen.liveness == ALIVE]
-    latencies = [one.latency_ms for one in seen if one.latency_ms is not None]
-    backlogs = [one.backlog for one in seen if one.backlog is not None]
+    latencies = [report.latency_ms for report in seen if report.latency_ms is not None]
+    backlogs = [report.backlog for report in seen if report.backlog is not None]
     router = view.router()
-    generations = [one.generation for one in seen if one.generation is not None]
+    generations = [report.generation for report in seen if report.generation is not None]
     return RouterSummary(
         state=UNKNOWN if router is None else router_state(*router),
         generation=router[0].generation if router else max(generations, default=None),
-        latency_p50_ms=round(median(one.p50 for one in latencies), 2) if latencies else None,
-        latency_p99_ms=max((one.p99 for one in latencies), default=None),
+        latency_p50_ms=round(median(latency.p50 for latency in latencies), 2) if latencies else None,
+        latency_p99_ms=max((latency.p99 for latency in latencies), default=None),
         backlog=max(backlogs, default=None),
         failing=router[0].failing if router else (),
     )

@@ -92,7 +92,7 @@ def problems(view: StateView) -> list[Problem]:
     # Every router reports an open transaction. One in their input also explains why they route nothing.
     held = {problem.kind: problem for problem in found if problem.kind in _TRANSACTION_CHECKS}
     explained = ("routing", "probes") if TRANSACTION_CHECK in held else ()
-    found = [*held.values(), *(one for one in found if one.kind not in (*held, *explained))]
+    found = [*held.values(), *(problem for problem in found if problem.kind not in (*held, *explained))]
     return sorted(found, key=lambda problem: list(Cause).index(problem.cause))
 
 
@@ -196,7 +196,7 @@ def _of_routers(view: StateView) -> Iterator[Problem]:
             what = "has failed" if state.state == "failed" else f"is {state.state.replace('_', ' ')}"
             predicate = f"{what}: {state.last_failure}" if state.last_failure else what
             yield _problem(who, state.state, predicate, Cause.DOWN if active else Cause.NO_SERVICE)
-            yield from _failing(who, (one for one in state.failing if one.name == POSITION_CHECK))
+            yield from _failing(who, (check for check in state.failing if check.name == POSITION_CHECK))
         else:
             yield from _failing(who, state.failing)
     if not active and any(state.state == "standby" and seen.liveness == ALIVE for state, seen in routers):
@@ -223,8 +223,8 @@ def _of_partitions(view: StateView) -> Iterator[Problem]:
     if active is None or active[0].state not in ("running", "rolling_over"):
         return
     reports = [state.router for state, seen in view.gateways() if seen.liveness == ALIVE]
-    slow = [one for one in reports if one.latency_ms and one.latency_ms.p50 >= _BEHIND_MS]
-    if (worst := max(slow, key=lambda one: one.backlog or 0, default=None)) and (
+    slow = [report for report in reports if report.latency_ms and report.latency_ms.p50 >= _BEHIND_MS]
+    if (worst := max(slow, key=lambda report: report.backlog or 0, default=None)) and (
         worst.backlog or 0
     ) >= _BEHIND_RECORDS:
         partitions = len(worst.routed)
@@ -246,7 +246,7 @@ def _of_sinks(view: StateView) -> Iterator[Problem]:
             )
         elif state.state == "failed":
             yield _problem(
-                who, "failed", f"has exited: {'; '.join(one.reason for one in state.failing)}", Cause.DOWN
+                who, "failed", f"has exited: {'; '.join(check.reason for check in state.failing)}", Cause.DOWN
             )
         elif state.failing:
             yield from _failing(who, state.failing)
@@ -271,20 +271,23 @@ def _of_integrations(view: StateView) -> Iterator[Problem]:
                 Cause.INTEGRATION,
             )
         elif state.state == "standby":
-            uptime = max(one.at_ms - one.started_at_ms for one in running) / 1_000
+            uptime = max(component.at_ms - component.started_at_ms for component in running) / 1_000
             since_ends = [other.seconds_ago for _, other in workers if other.liveness != ALIVE]
             if min([uptime, *since_ends]) > _TAKEOVER_SECONDS:
                 yield _problem(
                     who, "no active", "has no active worker: see the standby's log", Cause.INTEGRATION
                 )
-        for one in running:
-            for check in one.failing:
-                if (seconds := (one.at_ms - check.since_ms) / 1_000) >= _RETRY_SECONDS:
-                    retrying = f"has been retrying on worker {one.worker} for {duration(seconds)}"
+        for component in running:
+            for check in component.failing:
+                if (seconds := (component.at_ms - check.since_ms) / 1_000) >= _RETRY_SECONDS:
+                    retrying = f"has been retrying on worker {component.worker} for {duration(seconds)}"
                     yield _problem(
-                        who, f"{one.worker} {check.name}", f"{retrying}: {check.reason}", Cause.INTEGRATION
+                        who,
+                        f"{component.worker} {check.name}",
+                        f"{retrying}: {check.reason}",
+                        Cause.INTEGRATION,
                     )
-            for check in one.refused:
+            for check in component.refused:
                 if check.name.startswith(FILTER):  # unlike a refused topic, it leaves no dead letters
                     yield _problem(
                         who,

@@ -23,15 +23,16 @@ _SUBJECTS = {
 
 def nearly_full(view: StateView) -> dict[str, QuotaUsage]:
     """By setting, the highest usage that a node reports."""
-    reported = [one for state, seen in view.gateways() if seen.liveness == ALIVE for one in state.quotas]
-    reported.sort(key=lambda one: (one.setting, one.ratio))
-    return {one.setting: one for one in reported if one.setting in _SUBJECTS}
+    reported = [quota for state, seen in view.gateways() if seen.liveness == ALIVE for quota in state.quotas]
+    reported.sort(key=lambda quota: (quota.setting, quota.ratio))
+    return {quota.setting: quota for quota in reported if quota.setting in _SUBJECTS}
 
 
 def describe(usage: QuotaUsage) -> str:
     """The state of a quota and the remedy, without a full stop."""
     used, limit = (
-        size(one) if usage.setting.endswith("_BYTES") else f"{one:,}" for one in (usage.used, usage.limit)
+        size(amount) if usage.setting.endswith("_BYTES") else f"{amount:,}"
+        for amount in (usage.used, usage.limit)
     )
     whose, remedy = "", "remove some"
     if usage.client_id is not None:

@@ -125,7 +125,7 @@ class Readers:
         kind = self.kind(group.name)
         # A gateway's member name is `<node>:<process>`.
         members = [name if kind == "other" else name.partition(":")[0] for name in group.members]
-        return Reader(group.name, kind, group.state, members, sum(one.lag for one in lags), lags)
+        return Reader(group.name, kind, group.state, members, sum(partition.lag for partition in lags), lags)
 
     def _router(self, ends: Mapping[Place, int], partitions: Mapping[str, int]) -> Reader:
         """The router's lag as of the latest probes, which slightly overstates it under load."""
@@ -147,7 +147,7 @@ class Readers:
         if positions is None:
             return Reader(name, "sink", "database unavailable", None, None, [])
         lags = [_lag((topic, number), positions[number], ends.get((topic, number), 0)) for number in numbers]
-        return Reader(name, "sink", "", None, sum(one.lag for one in lags), lags)
+        return Reader(name, "sink", "", None, sum(partition.lag for partition in lags), lags)
 
 
 def _lag(place: Place, offset: int | None, end: int) -> PartitionLag:

@@ -69,7 +69,7 @@ class _Collector:
 
     def report(self) -> TraceReport:
         with self._lock:
-            messages = [_message(one) for one in reversed(self._messages.messages)]
+            messages = [_message(message) for message in reversed(self._messages.messages)]
         is_running = self.thread.is_alive() and not self.stopping.is_set()
         return TraceReport(self._trace.id, is_running, messages, self._messages.left_out)
 
@@ -106,7 +106,10 @@ class RunningTraces:
         """
         with self._starting:
             if len(self._collectors) >= MAX_TRACES:
-                ended = next((id for id, one in self._collectors.items() if not one.thread.is_alive()), None)
+                ended = next(
+                    (id for id, collector in self._collectors.items() if not collector.thread.is_alive()),
+                    None,
+                )
                 if ended is None:
                     raise ConflictError(f"{MAX_TRACES} traces are running: stop one first")
                 del self._collectors[ended]

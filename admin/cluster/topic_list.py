@@ -76,7 +76,7 @@ class TopicList:
         configs = self._kafka.configs(sorted(present.keys() & {*there, publishes}))
         packet_bytes = packet_limit(_number(configs.get(publishes, {}).get(RECORD_LIMIT)) or 0)
         wanted = self._wanted({name: len(found) for name, found in present.items()}, nodes, packet_bytes)
-        numbers = {name: [one["partition_index"] for one in present[name]] for name in there}
+        numbers = {name: [partition["partition_index"] for partition in present[name]] for name in there}
         sizes = self._kafka.sizes(numbers)
         bounds = self._kafka.bounds((name, number) for name in there for number in numbers[name])
         described = []
@@ -88,7 +88,7 @@ class TopicList:
                     name=name,
                     role=self.role(name),
                     partitions=len(partitions),
-                    replicas=max((len(one["replica_nodes"]) for one in partitions), default=0),
+                    replicas=max((len(partition["replica_nodes"]) for partition in partitions), default=0),
                     size_bytes=sizes.get(name) if partitions else 0,
                     records=sum(end - first for (topic, _), (first, end) in bounds.items() if topic == name),
                     retention_ms=_number(configs.get(name, {}).get("retention.ms")),
@@ -157,7 +157,9 @@ def _differences(wanted: KafkaTopic | None, found: KafkaTopic | None) -> list[To
     if wanted is None:
         return []
     differences: list[Difference] = list(compare(wanted, found))
-    return [TopicDifference(one.setting, one.wanted, one.found) for one in differences]
+    return [
+        TopicDifference(difference.setting, difference.wanted, difference.found) for difference in differences
+    ]
 
 
 def _number(text: str | None) -> int | None:

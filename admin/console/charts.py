@@ -64,7 +64,7 @@ def lines(
             "splitNumber": 4,
             "splitLine": {"lineStyle": {"color": _GRID}},
         },
-        "series": [_line(one, is_stacked) for one in series],
+        "series": [_line(line, is_stacked) for line in series],
     }
 
 

@@ -139,10 +139,10 @@ class Listing:
         self._table.props["caption"], self._table.props["rows"] = caption, []
         self._table.props["state"] = self._shown.show([])
         self._table.props["columns"] = [
-            {"label": one.label, "number": one.number, "sort": one.sort} for one in columns
+            {"label": column.label, "number": column.number, "sort": column.sort} for column in columns
         ]
         self._table.props["actions"] = {
-            one.label: {"label": one.label, "danger": one.danger} for one in actions
+            action.label: {"label": action.label, "danger": action.danger} for action in actions
         }
         self._pager()
 
@@ -193,8 +193,8 @@ class Listing:
     def _render_row(self, index: int, row: Row) -> dict[str, Any]:
         cells = [column.cell(row) for column in self._columns]
         items = [asdict(cell if isinstance(cell, Cell) else Cell(cell)) for cell in cells]
-        for one in items:
-            one["href"] = one["href"] and HOME + one["href"]
+        for item in items:
+            item["href"] = item["href"] and HOME + item["href"]
         able = [label for label, action in self._actions.items() if action.applies(row)]
         return {"key": index, "title": items[0]["text"], "cells": items, "actions": able}
 

@@ -97,7 +97,7 @@ class Outcome:
 
     def latency(self, quantile: float) -> float:
         """Seconds, over all deliveries before a subscriber went offline or a gateway was killed."""
-        ascending = tuple(sorted(one for verdict in self.verdicts for one in verdict.latencies))
+        ascending = tuple(sorted(latency for verdict in self.verdicts for latency in verdict.latencies))
         return percentile(ascending, quantile) if ascending else math.nan
 
 
@@ -173,7 +173,7 @@ def _evaluate(
     ]
     for each, roamer in zip(subscribers[len(fixed) :], roamers, strict=True):
         if roamer.killed_at < math.inf:
-            others = max(longest_pause(one.arrivals, killed_at) for one in fixed)
+            others = max(longest_pause(subscriber.arrivals, killed_at) for subscriber in fixed)
             return verdicts, (longest_pause(each.arrivals, killed_at), others)
     return verdicts, None
 

@@ -28,12 +28,15 @@ async def check_connections(
 ) -> list[Outcome]:
     """The Kafka tables are checked if `kafka` is given."""
     checks = [
-        (one.stats.name, check()) for one in integrations for check in (one.check_broker, one.check_target)
+        (integration.stats.name, check())
+        for integration in integrations
+        for check in (integration.check_broker, integration.check_target)
     ]
     if kafka:
         kafka_tables = tables.to_kafka | tables.from_kafka
         checks += [
-            (name, asyncio.to_thread(check_kafka, one, kafka, prefix)) for name, one in kafka_tables.items()
+            (name, asyncio.to_thread(check_kafka, table, kafka, prefix))
+            for name, table in kafka_tables.items()
         ]
     return await asyncio.gather(*(_outcome(name, check) for name, check in checks))
 

@@ -29,7 +29,7 @@ class Gateway:
             config.connection,
             config.topics,
             config.node,
-            [one.name for one in config.topics.of_node(config.node)],
+            [topic.name for topic in config.topics.of_node(config.node)],
             control=coordinator.context.reader,
         )
         skip_to_ends(config.connection, messages, control)

@@ -98,9 +98,9 @@ def gateway_addresses(
             f"The TCP ports from {port} and the WebSocket ports from {websocket_port}"
             f" overlap: with {count} gateways keep them {count} apart."
         )
-    for one in wanted:
-        require_free(host, one, "--port" if port and 0 <= one - port < count else "--ws-port")
-    free = iter([one for one in free_ports(2 * count) if one not in wanted])
+    for wanted_port in wanted:
+        require_free(host, wanted_port, "--port" if port and 0 <= wanted_port - port < count else "--ws-port")
+    free = iter([free_port for free_port in free_ports(2 * count) if free_port not in wanted])
     ports = [
         [first + index if first else next(free) for index in range(count)] for first in (port, websocket_port)
     ]

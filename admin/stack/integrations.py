@@ -114,6 +114,10 @@ def forget_removed(kafka: StackKafka, kept: Collection[str]) -> None:
     """Delete the state records of the integrations that only an earlier run had; raises `AdminError`."""
     writer = Writer(kafka.connection)
     with admin_errors():
-        for one in SettingsLog(kafka.connection, kafka.topics).read().reports():
-            if isinstance(one, IntegrationState) and one.worker == WORKER_ID and one.name not in kept:
-                writer.write(kafka.topics.states, integration_key(one.name, one.worker), None)
+        for report in SettingsLog(kafka.connection, kafka.topics).read().reports():
+            if (
+                isinstance(report, IntegrationState)
+                and report.worker == WORKER_ID
+                and report.name not in kept
+            ):
+                writer.write(kafka.topics.states, integration_key(report.name, report.worker), None)

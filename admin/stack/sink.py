@@ -151,10 +151,10 @@ def sink_part(
     command += ["--kafka", kafka, *job_options]
     if sinks.archive:
         command += ["--archive", sinks.archive, "--archive-format", sinks.archive_format]
-        command += [f"--archive-topic-filter={one}" for one in sinks.archive_filters]
+        command += [f"--archive-topic-filter={filter}" for filter in sinks.archive_filters]
         if sinks.archive_keep_days is not None:
             command.append(f"--archive-keep-days={sinks.archive_keep_days}")
-    command += [f"--message-store-topic-filter={one}" for one in sinks.message_store_filters]
+    command += [f"--message-store-topic-filter={filter}" for filter in sinks.message_store_filters]
     # URLs may contain passwords, so keep them off the command line. An empty value masks an inherited one.
     environment = {**submit_environment(), **{name: url or "" for name, url in sinks.urls.items()}}
     environment |= cluster.environment() if cluster else {}

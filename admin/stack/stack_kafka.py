@@ -111,7 +111,11 @@ class StackKafka:
             differences = audit.differences(topic for topic in wanted if topic.name in found)
             if self.is_embedded:
                 # Nobody else administers this broker, so its size limits are brought up to date here.
-                changes = [one for one in differences if _is_automatic(audit, one.topic, one.setting)]
+                changes = [
+                    difference
+                    for difference in differences
+                    if _is_automatic(audit, difference.topic, difference.setting)
+                ]
                 apply_settings(admin, changes)
                 for effect in retention_effects(self.topics, changes):
                     on_event(effect)

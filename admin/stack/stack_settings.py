@@ -71,9 +71,9 @@ def record_settings(
 def _is_upgrade_due(log: SettingsLog) -> bool:
     """An old node that has joined the stack's Kafka may still wait for it, however old its report is."""
     return format_in(log.settings) < NEWEST_FORMAT and all(
-        one.is_stopped or one.role == EDGE or one.record_format >= NEWEST_FORMAT
-        for one in log.reports()
-        if isinstance(one, GatewayState)
+        report.is_stopped or report.role == EDGE or report.record_format >= NEWEST_FORMAT
+        for report in log.reports()
+        if isinstance(report, GatewayState)
     )
 
 
@@ -82,7 +82,7 @@ def _is_own(log: SettingsLog, name: str, author: str) -> bool:
     recorded = log.settings.get(name)
     if recorded and recorded.author == author:
         return True
-    nodes = (one for one in log.reports() if isinstance(one, GatewayState) and not one.is_stopped)
-    if any(epoch_ms() - one.at_ms < 1_000 * unresponsive_after(one) for one in nodes):
+    nodes = (report for report in log.reports() if isinstance(report, GatewayState) and not report.is_stopped)
+    if any(epoch_ms() - node.at_ms < 1_000 * unresponsive_after(node) for node in nodes):
         return False
     return recorded is not None and recorded.author.startswith(_AUTHOR)

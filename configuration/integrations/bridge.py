@@ -116,7 +116,9 @@ class Bridge(Broker):
 
     url: Urls
     topics: tuple[BridgedTopics, ...] = Field(min_length=1)
-    version: Annotated[Literal["5", "3.1.1"], BeforeValidator(lambda one: str(one).removesuffix(".0"))] = "5"
+    version: Annotated[
+        Literal["5", "3.1.1"], BeforeValidator(lambda version: str(version).removesuffix(".0"))
+    ] = "5"
     client_id: str | None = Field(default=None, min_length=1)
     """On the remote broker; by default the same as here."""
     try_private: bool = True

@@ -78,17 +78,23 @@ def read_integrations(file: Path) -> Integrations:
 
 def _describe(error: ValidationError) -> Iterator[str]:
     errors = error.errors()
-    meant = {one["loc"]: _nearest_key(one["loc"]) for one in errors if one["type"] == "extra_forbidden"}
+    meant = {
+        invalid["loc"]: _nearest_key(invalid["loc"])
+        for invalid in errors
+        if invalid["type"] == "extra_forbidden"
+    }
     # A misspelled key is also a missing one, and a list of invalid items is also too short.
     implied = {("missing", (*place[:-1], key)) for place, key in meant.items()}
-    implied |= {("too_short", one["loc"][:length]) for one in errors for length in range(len(one["loc"]))}
-    for one in errors:
-        if (one["type"], one["loc"]) in implied:
+    implied |= {
+        ("too_short", invalid["loc"][:length]) for invalid in errors for length in range(len(invalid["loc"]))
+    }
+    for invalid in errors:
+        if (invalid["type"], invalid["loc"]) in implied:
             continue
-        place = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in one["loc"])
-        problem = one["msg"].removeprefix("Value error, ").replace("Input should", "it should")
-        problem = _PROBLEMS.get(one["type"], problem)
-        if key := meant.get(one["loc"]):
+        place = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in invalid["loc"])
+        problem = invalid["msg"].removeprefix("Value error, ").replace("Input should", "it should")
+        problem = _PROBLEMS.get(invalid["type"], problem)
+        if key := meant.get(invalid["loc"]):
             problem = f"unknown key; the nearest is {key}"
         yield ": ".join(filter(None, (place[1:], problem)))
 
@@ -100,7 +106,9 @@ def _nearest_key(place: tuple[int | str, ...]) -> str | None:
         if hasattr(table, "model_fields"):
             table = table.model_fields[part].annotation
         else:  # a dict or a list of tables
-            table = next((one for one in get_args(table) if hasattr(one, "model_fields")), None)
+            table = next(
+                (argument for argument in get_args(table) if hasattr(argument, "model_fields")), None
+            )
     keys, given = list(getattr(table, "model_fields", ())), str(place[-1]).lower()
     synonyms = [key for key in _FILTER_KEYS if key in keys] if given in _FILTER_KEYS else []
     return next(iter(synonyms or get_close_matches(given, keys, 1)), None)

@@ -110,7 +110,7 @@ class Scheduler(GroupRole[DelayedPartition]):
 
     @override
     def idle_seconds(self, states: Collection[DelayedPartition]) -> float:
-        due = [at for one in states if (at := one.timers.next_due_ms) is not None]
+        due = [at for state in states if (at := state.timers.next_due_ms) is not None]
         return min(max(min(due) - epoch_ms(), 0) / 1_000, _IDLE) if due else _IDLE
 
     @override

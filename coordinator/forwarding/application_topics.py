@@ -64,7 +64,7 @@ class ApplicationTopics:
                 self._introductions.add(new)
                 for query, answer in batch:
                     answer(ApplicationTopicOpened(ends[query.client_id]))
-                floors = {one.client_id: one.floor for one, _ in batch if one.floor is not None}
+                floors = {wanted.client_id: wanted.floor for wanted, _ in batch if wanted.floor is not None}
                 if behind := {name: floor for name, floor in floors.items() if floor < ends[name]}:
                     with suppress(KafkaException, KafkaIOError):
                         for name, count in (await asyncio.to_thread(self._deleted, behind)).items():
@@ -74,7 +74,10 @@ class ApplicationTopics:
         """How many records retention has deleted before these clients have read them."""
         owners = {(self._topics.application(client_id), 0): client_id for client_id in floors}
         starts = Offsets(self._kafka, timeout=_EXISTING).starts_of(owners)
-        return {owners[one]: report_gap(*one, floors[owners[one]], start) for one, start in starts.items()}
+        return {
+            owners[topic_partition]: report_gap(*topic_partition, floors[owners[topic_partition]], start)
+            for topic_partition, start in starts.items()
+        }
 
     def _ends(self, clients: Collection[str], new: Collection[str]) -> dict[str, int]:
         self._create(new)

@@ -180,7 +180,7 @@ class Attachment:
 
     def _fill(self, messages: Iterable[Message], complete: range = range(0)) -> None:
         """Queue the first unread messages. There are no others at the `complete` offsets."""
-        found = {one.offset: one for one in messages}
+        found = {message.offset: message for message in messages}
         while self._unread and not (self._queue and self._bytes >= self._max_bytes):
             offset = self._unread.min()
             if (message := found.get(offset)) is not None:

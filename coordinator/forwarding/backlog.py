@@ -37,12 +37,12 @@ class Backlog:
         self.position = stored.position
         self.begin = stored.position.next_offset if stored.position else 0
         """Where the log continues the store's part."""
-        self._messages = {one.offset: one for one in decode_stored(key, stored.messages)}
+        self._messages = {message.offset: message for message in decode_stored(key, stored.messages)}
         self._room = room
         self.offsets = BitMap64((*self._messages, *stored.unread))
         """The offsets of the messages that need a PUBLISH."""
         self.shared = BitMap64(
-            (*(at for at, one in self._messages.items() if is_shared(one)), *stored.unread_shared)
+            (*(at for at, message in self._messages.items() if is_shared(message)), *stored.unread_shared)
         )
         """Those of them that come from a share group."""
         self.received = set(stored.received)
@@ -91,14 +91,14 @@ class Backlog:
 
 def decode_stored(key: str, stored: Iterable[StoredMessage]) -> Iterator[Message]:
     """Decode a queue's messages, skipping damaged ones."""
-    for one in stored:
+    for entry in stored:
         try:
-            record = persisted_record.decode(one.offset, encode_key(key), one.value, one.headers)
+            record = persisted_record.decode(entry.offset, encode_key(key), entry.value, entry.headers)
         except (RecordError, ValueError, TypeError, AttributeError) as error:  # also damaged header JSON
-            log.warning("Skipping stored message %s: %s", one.offset, error)
+            log.warning("Skipping stored message %s: %s", entry.offset, error)
             continue
         if isinstance(record, Message):
-            yield persisted_record.with_digest(record, one.digest)
+            yield persisted_record.with_digest(record, entry.digest)
 
 
 def encode_offsets(offsets: BitMap64) -> bytes:

@@ -76,7 +76,9 @@ class Backlogs:
         records = (
             self._ranges.follow(self._partition(key), key, offsets[0], offsets[-1] + 1) if offsets else ()
         )
-        return (one for one in records if isinstance(one, Message) and has_offset(offsets, one.offset))
+        return (
+            record for record in records if isinstance(record, Message) and has_offset(offsets, record.offset)
+        )
 
     def trimmed_shares(self, key: str, overflow: Overflow) -> Sequence[int]:
         """The offsets of the unfinished shared messages in a member's overflow."""
@@ -145,7 +147,7 @@ def stored_or_logged(
     done = 0
     while done < len(offsets) and (page := store.page(partition, key, offsets[done], PAGE_BYTES)):
         end = bisect_right(offsets, page[-1].offset, done)
-        found = {one.offset: one for one in decode_stored(key, page)}
+        found = {message.offset: message for message in decode_stored(key, page)}
         for is_stored, run in groupby(offsets[done:end], found.__contains__):
             some = list(run)
             yield from map(found.__getitem__, some) if is_stored else logged(some)

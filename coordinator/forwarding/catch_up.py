@@ -59,10 +59,10 @@ class CatchUp:
         for is_newest in cycle((True, False)):
             if self._behind:
                 await self._budget.wait_for_room()
-            self._behind = {one for one in self._behind if not one.is_closed}
+            self._behind = {attachment for attachment in self._behind if not attachment.is_closed}
             if not self._behind:
                 return
-            positions = [one.read_from for one in self._behind]
+            positions = [attachment.read_from for attachment in self._behind]
             try:
                 await self._read(max(positions) if is_newest else min(positions))
             except (KafkaException, KafkaIOError) as error:
@@ -71,13 +71,13 @@ class CatchUp:
 
     async def _read(self, start: int) -> None:
         live = self._cursor.position
-        served = [one for one in self._behind if start <= one.read_from < start + _SLICE]
-        end = min(start + _SLICE, max(one.read_until(live) for one in served))
+        served = [attachment for attachment in self._behind if start <= attachment.read_from < start + _SLICE]
+        end = min(start + _SLICE, max(attachment.read_until(live) for attachment in served))
         if end >= live:
             for attachment in served:
                 attachment.hold()
-        clients = {one.client_id for one in served}
-        limit = max(sum(one.max_messages for one in served), _MIN_RECORDS)
+        clients = {attachment.client_id for attachment in served}
+        limit = max(sum(attachment.max_messages for attachment in served), _MIN_RECORDS)
         loop, partition = asyncio.get_running_loop(), self._cursor.partition
         found, reached = await loop.run_in_executor(
             self._ranges.thread, self._ranges.scan, partition, clients, range(start, end), limit

@@ -62,14 +62,14 @@ class BacklogLoader:
         self._overflows = overflows
         self._batches: RetriedBatches[Attachment] = RetriedBatches(
             self._load,
-            lambda one: not one.is_closed,
+            lambda attachment: not attachment.is_closed,
             (StoreUnavailableError, KafkaException),
             "the backlogs of %d clients",
             _BATCH,
         )
         self._slow: RetriedBatches[_Loaded] = RetriedBatches(
             self._search_log,
-            lambda one: not one.attachment.is_closed,
+            lambda search: not search.attachment.is_closed,
             (KafkaException,),
             "the trimmed messages of %d clients",
             searches.MOST_TOGETHER,
@@ -93,7 +93,11 @@ class BacklogLoader:
         end = self._cursor.position
         for attachment in attachments:
             attachment.hold()
-        recent = {one.client_id: self._cursor.tail(one.client_id) for one in attachments if not one.is_closed}
+        recent = {
+            attachment.client_id: self._cursor.tail(attachment.client_id)
+            for attachment in attachments
+            if not attachment.is_closed
+        }
         reads = await self._read_store(recent, end)
         if incomplete := {client_id: read.backlog for client_id, read in reads.items() if read.needs_log}:
             await loop.run_in_executor(
@@ -108,7 +112,9 @@ class BacklogLoader:
                 attachment.loaded(backlog, own_end)
                 self._loaded(attachment)
                 continue
-            newest = max((own.overflow.last, *(one.offset for one in own.messages[-1:]), *own.unread[-1:]))
+            newest = max(
+                (own.overflow.last, *(message.offset for message in own.messages[-1:]), *own.unread[-1:])
+            )
             is_late = own.overflow.unsettled > 0 and newest >= (attachment.connected_from or 0)
             loaded = _Loaded(attachment, backlog, own_end, own.overflow, is_late)
             if is_late or own.trimmed or attachment.most_unknown or attachment.is_resumed:

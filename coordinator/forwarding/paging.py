@@ -32,7 +32,7 @@ class BacklogPager:
         self._changed = changed
         self._batches: RetriedBatches[Attachment] = RetriedBatches(
             self._serve,
-            lambda one: not one.is_closed,
+            lambda attachment: not attachment.is_closed,
             (StoreUnavailableError,),
             "the queues of %d clients",
             _BATCH,
@@ -49,7 +49,9 @@ class BacklogPager:
     async def _serve(self, waiting: list[Attachment]) -> None:
         while waiting:
             await self._budget.wait_for_room()
-            wanted = [(one.client_id, one.read_from, one.byte_credit) for one in waiting]
+            wanted = [
+                (attachment.client_id, attachment.read_from, attachment.byte_credit) for attachment in waiting
+            ]
             for page in await asyncio.to_thread(self._read, wanted):
                 attachment = waiting.pop(0)  # so that a retry covers only the others
                 if not attachment.is_closed:
@@ -64,7 +66,7 @@ class BacklogPager:
             pages.append(
                 (start, list(decode_stored(client_id, stored)), stored[-1].offset + 1 if stored else None)
             )
-            room -= sum(one.size for one in stored)
+            room -= sum(message.size for message in stored)
             if room <= 0:
                 break
         return pages

@@ -88,9 +88,9 @@ class ForwardedPartition:
             if isinstance(found := self.cursor.read(record), Broadcast):
                 self._broadcast(found, at_ms)
                 continue
-            for one in found:
-                for attachment, stream in self._clients.get(one.client_id, {}).items():
-                    if attachment.take(one, at_ms) and attachment not in stream.urgent:
+            for decoded in found:
+                for attachment, stream in self._clients.get(decoded.client_id, {}).items():
+                    if attachment.take(decoded, at_ms) and attachment not in stream.urgent:
                         self._mark_due(stream, attachment)
         self.cursor.advance(position)
         self._flush_soon()

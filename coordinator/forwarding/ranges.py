@@ -53,7 +53,7 @@ class OffsetRangeReader:
             # A stored position has only its own client's deduplication state, so merge those at the same offset.
             views.setdefault(backlog.begin, Repeats()).include(_repeats(backlog.position))
         logged = self._ranges.records(self._topic, partition, min(views, default=end), end)
-        for record in (one for message in logged for one in _decode(message, backlogs)):
+        for record in (decoded for message in logged for decoded in _decode(message, backlogs)):
             for begin, repeats in views.items():
                 if record.offset < begin or (isinstance(record, Message) and _is_repeat(repeats, record)):
                     continue

@@ -82,7 +82,9 @@ class RecentRecords:
         found: list[Message | Event] = []
         for half in (self._older, self._newer):
             found += map(_unpacked, half.by_client.get(client_id, ()))
-            found += (one for clients, some in half.by_list.items() if client_id in clients for one in some)
+            found += (
+                record for clients, some in half.by_list.items() if client_id in clients for record in some
+            )
         return sorted(found, key=attrgetter("offset"))
 
     def _charge(self, size: int, offset: int) -> None:

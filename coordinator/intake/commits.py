@@ -46,13 +46,15 @@ class Commits:
             TopicPartition(self._topics.inbox, number, state.next_offset)
             for number, state in batch.states.items()
         ]
-        answered = [one for one, effects in decided.items() if isinstance(one, Uplink) and effects.can_answer]
+        answered = [
+            source for source, effects in decided.items() if isinstance(source, Uplink) and effects.can_answer
+        ]
 
         def write(transaction: Transaction) -> None:
             transaction.watch(self._destinations, chain.from_iterable(map(self.answer_topics, answered)))
             # Before the other records: the end of a connection must follow its QoS 2 exchanges.
             self._publisher.write(
-                transaction, [one for effects in decided.values() for one in effects.publishes]
+                transaction, [publish for effects in decided.values() for publish in effects.publishes]
             )
             for source, effects in decided.items():
                 if isinstance(source, Uplink):

@@ -100,9 +100,13 @@ class Intake(GroupRole[IntakePartition]):
         self._count_gaps(records)
         active = [source for source in records if isinstance(source, Uplink)]
         now = time.monotonic()
-        silent = [one for one in uplinks or () if one not in records and one.paused_until <= now]
+        silent = [uplink for uplink in uplinks or () if uplink not in records and uplink.paused_until <= now]
         expiring = expired(silent, self._offsets, self._context.topic_cache)
-        due = [one for one in silent if one in expiring or (one.state.lease_ms and not one.is_announced)]
+        due = [
+            uplink
+            for uplink in silent
+            if uplink in expiring or (uplink.state.lease_ms and not uplink.is_announced)
+        ]
         decided = {source: Effects() for source in records if not isinstance(source, Uplink)}
         for uplink in (*active, *due):
             if (effects := self._begin(uplink, expires=uplink in expiring)) is not None:
@@ -111,9 +115,9 @@ class Intake(GroupRole[IntakePartition]):
         if changed := {source: effects for source, effects in decided.items() if effects.needs_commit}:
             self._commits.commit(batch, changed)
         before = self._epochs
-        if uplinks is not None or any(_epoch(one) != before.get(one.node) for one in active):
-            everyone = (one for state in batch.states.values() for one in state.uplinks.values())
-            epochs = {one.node: epoch for one in everyone if (epoch := _epoch(one)) is not None}
+        if uplinks is not None or any(_epoch(uplink) != before.get(uplink.node) for uplink in active):
+            everyone = (uplink for state in batch.states.values() for uplink in state.uplinks.values())
+            epochs = {uplink.node: epoch for uplink in everyone if (epoch := _epoch(uplink)) is not None}
             self._epochs = before if epochs == before else epochs
         if decided or self._epochs is not before:
             self._loop.call_soon_threadsafe(self._peers.update, self._epochs, decided)
@@ -137,7 +141,7 @@ class Intake(GroupRole[IntakePartition]):
                         state.uplinks[node] = self._new_uplink(node, EdgeRecord())
         uplinks = [uplink for state in states.values() for uplink in state.uplinks.values()]
         inboxes = [state.inbox for state in states.values()]
-        self._reader.assign([*inboxes, *(one for one in uplinks if one.topic in names)])
+        self._reader.assign([*inboxes, *(uplink for uplink in uplinks if uplink.topic in names)])
         return uplinks
 
     def _count_gaps(self, records: Mapping[Source, Sequence[Entry]]) -> None:

@@ -126,7 +126,9 @@ class MonitoringService:
 
     def _share_strategies(self) -> dict[str, str]:
         strategies = self._context.config.strategies
-        return {"": strategies.default.value} | {name: one.value for name, one in strategies.by_name.items()}
+        return {"": strategies.default.value} | {
+            name: strategy.value for name, strategy in strategies.by_name.items()
+        }
 
     def status(self) -> CoordinatorStatus:
         """What remote edges learn about the router."""

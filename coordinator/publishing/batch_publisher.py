@@ -62,7 +62,7 @@ class BatchPublisher:
     @property
     def has_retained_room(self) -> bool:
         """Whether the quota has enough room for an edge to acknowledge retained messages without asking."""
-        return not any(one.is_nearly_full for one in self._retained.usage())
+        return not any(usage.is_nearly_full for usage in self._retained.usage())
 
     def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result | None]:
         """Pass the barrier (I2) and the quotas. Room that is reserved for a retained message lapses if it is unused.
@@ -71,12 +71,14 @@ class BatchPublisher:
             For each message: what to `write`, why it is rejected, or None if its pending routes do not fit yet. Its
             publisher's later messages must then wait too (I3).
         """
-        sizes = [record_bytes(one.topic.encode(), one.payload, one.headers) for one in messages]
+        sizes = [
+            record_bytes(message.topic.encode(), message.payload, message.headers) for message in messages
+        ]
         if max(sizes, default=0) > self._max_bytes:  # the cluster may allow more than the default
             packet_bytes = packet_limit(record_limit(self._kafka, self._topics.publishes))
             self._max_bytes = packet_bytes + ENVELOPE_BYTES + _ADDED_BYTES
         found = self._routes.of(
-            [(one.topic, one.qos, size) for one, size in zip(messages, sizes, strict=True)]
+            [(message.topic, message.qos, size) for message, size in zip(messages, sizes, strict=True)]
         )
         outcomes: list[Prepared | Result | None] = []
         delayed = delayed_size = 0
@@ -117,11 +119,13 @@ class BatchPublisher:
             if delivered:
                 delivered(index, error, record)
 
-        for index, one in enumerate(prepared):
+        for index, publish in enumerate(prepared):
             report = partial(delivered, index) if delivered else None
-            if one.subscriptions_read:
+            if publish.subscriptions_read:
                 positions[index] = None
-            self._produce(transaction, one, partial(located, index) if one.subscriptions_read else report)
+            self._produce(
+                transaction, publish, partial(located, index) if publish.subscriptions_read else report
+            )
         self._log_exchanges(transaction, prepared, delivered)
         if positions:
             transaction.flush()
@@ -191,12 +195,12 @@ class BatchPublisher:
     def _exchange_events(self, connection_id: str, prepared: Sequence[Prepared]) -> Iterator[SessionEvent]:
         """The events commit with their messages, so nobody searches for those and a floor can be 0."""
         if self._format.sharing() is not None:
-            yield ExchangesChanged(connection_id, tuple(one.message.exchange for one in prepared))
+            yield ExchangesChanged(connection_id, tuple(publish.message.exchange for publish in prepared))
             return
-        for one in prepared:
-            if one.slot is None:
-                source = self._partitioner.partition(one.message.topic.encode())
+        for publish in prepared:
+            if publish.slot is None:
+                source = self._partitioner.partition(publish.message.topic.encode())
             else:
-                source = delayed_record.SOURCES + one.slot.partition
-            yield ExchangeBegun(connection_id, one.message.exchange, source, 0)
-            yield ExchangeConfirmed(connection_id, one.message.exchange)
+                source = delayed_record.SOURCES + publish.slot.partition
+            yield ExchangeBegun(connection_id, publish.message.exchange, source, 0)
+            yield ExchangeConfirmed(connection_id, publish.message.exchange)

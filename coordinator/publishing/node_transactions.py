@@ -98,11 +98,11 @@ class NodeTransactions:
             # If an oversize message were dropped, its publisher would be acknowledged.
             opened = Transaction(producer, self._context.kafka, drops_oversize=False)
             self._publisher.write(
-                opened, [one for one in batch if isinstance(one, Prepared)], attempt.delivered
+                opened, [write for write in batch if isinstance(write, Prepared)], attempt.delivered
             )
-            for index, one in enumerate(batch):
-                if isinstance(one, Record):
-                    opened.produce(*one, on_delivery=partial(attempt.delivered, index))
+            for index, write in enumerate(batch):
+                if isinstance(write, Record):
+                    opened.produce(*write, on_delivery=partial(attempt.delivered, index))
             opened.flush()
             if attempt.witness is None:
                 raise KafkaNotReadyError("Kafka reported no offset for any record")
@@ -136,7 +136,7 @@ class NodeTransactions:
         if time.monotonic() - self._recovered_at < _SETTLED:
             needed_ms = max(needed_ms, self._timeout_ms)
         allowed = _TIMEOUTS_MS[max(self._failures - 1, 0) :]
-        return next((one for one in allowed if one >= needed_ms), TIMEOUT_MS)
+        return next((timeout_ms for timeout_ms in allowed if timeout_ms >= needed_ms), TIMEOUT_MS)
 
     def _read_disconnects(self, reader: RangeReader) -> frozenset[str]:
         topic = self._context.topics.disconnects(self._context.node)

@@ -31,7 +31,10 @@ class Qos2Recovery:
         self._search, self._retain = search, retain
         self._thread = ThreadPoolExecutor(1, "qos2-recovery")
         self._batches: RetriedBatches[_Waiting] = RetriedBatches(
-            self._recover, lambda one: not one[0].is_closed, (KafkaException,), "QoS 2 messages of %d clients"
+            self._recover,
+            lambda request: not request[0].is_closed,
+            (KafkaException,),
+            "QoS 2 messages of %d clients",
         )
 
     def recover(self, peer: Peer, query: RecoverExchanges, answer: Answer) -> None:
@@ -46,15 +49,17 @@ class Qos2Recovery:
 
     async def _recover(self, batch: list[_Waiting]) -> None:
         begun = {
-            (query.client_id, one)
+            (query.client_id, exchange)
             for _, query, _ in batch
-            for one in query.exchanges
-            if one.state != "confirmed"
+            for exchange in query.exchanges
+            if exchange.state != "confirmed"
         }
         found = await asyncio.wrap_future(self._thread.submit(self._search.find, begun))
         await self._retain(found.values())  # before PUBREC (I9)
         for _, query, answer in batch:
             published = (
-                one for one in query.exchanges if one.state == "confirmed" or (query.client_id, one) in found
+                exchange
+                for exchange in query.exchanges
+                if exchange.state == "confirmed" or (query.client_id, exchange) in found
             )
-            answer(ExchangesRecovered(tuple(replace(one, state="confirmed") for one in published)))
+            answer(ExchangesRecovered(tuple(replace(exchange, state="confirmed") for exchange in published)))

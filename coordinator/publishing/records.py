@@ -53,4 +53,4 @@ class PublishRecords:
 
 def retained_headers(headers: Headers, subscriptions_read: Header) -> Headers:
     """The headers of a publish's retained record, except for its id."""
-    return [*(one for one in headers if one[0] not in (PACKET_ID, WILL, ROUTES)), subscriptions_read]
+    return [*(header for header in headers if header[0] not in (PACKET_ID, WILL, ROUTES)), subscriptions_read]

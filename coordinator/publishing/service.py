@@ -181,7 +181,9 @@ class PublishingService:
     def _get_ends(self, _peer: Peer, _query: GetPublishEnds, answer: Answer) -> None:
         topic = self._context.topics.publishes
         partitions = [(topic, number) for number in range(self._context.partitions[topic])]
-        self._ends.get(partitions, lambda ends: answer(PublishEnds(tuple(ends[one] for one in partitions))))
+        self._ends.get(
+            partitions, lambda ends: answer(PublishEnds(tuple(ends[partition] for partition in partitions)))
+        )
 
     def _recover(self, peer: Peer, query: RecoverExchanges, answer: Answer) -> None:
         self._recoveries[peer.is_remote].recover(peer, query, answer)

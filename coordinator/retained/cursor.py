@@ -46,8 +46,10 @@ class RetainedCursor:
         self._partitioner = partitioner
         self._view, self._query, self._snapshot, self._path = view, query, snapshot, path
         self._skips_replaced = False
-        filters = [one for one in query.filters if path is CopyPath.PAGED or path in _log_paths(one)]
-        self._walks = deque((one, _look_ahead(view.find(one.topic or one.filter))) for one in filters)
+        filters = [wanted for wanted in query.filters if path is CopyPath.PAGED or path in _log_paths(wanted)]
+        self._walks = deque(
+            (wanted, _look_ahead(view.find(wanted.topic or wanted.filter))) for wanted in filters
+        )
         self._head: tuple[RetainedFilter, Retained] | None = None
 
     @property
@@ -120,7 +122,9 @@ class RetainedCursor:
     def _path_of(self, wanted: RetainedFilter, retained: Retained) -> CopyPath:
         if not (self._query.is_persistent and wanted.qos and retained.qos):
             return CopyPath.PAGED
-        if wanted.received_by and any(matches(one, retained.topic) for one in wanted.received_by):
+        if wanted.received_by and any(
+            matches(earlier_filter, retained.topic) for earlier_filter in wanted.received_by
+        ):
             return CopyPath.ORDERED
         return _log_paths(wanted)[0]
 

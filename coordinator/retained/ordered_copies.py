@@ -59,7 +59,7 @@ class OrderedCopies:
         def acknowledge_first() -> None:
             nonlocal owed
             if self._owed < _MAX_OWED_FILTERS and not cursor.is_done:
-                owed = sum(filter_weight(one.filter) for one in query.filters)
+                owed = sum(filter_weight(wanted.filter) for wanted in query.filters)
                 self._owed += owed
                 done(0)
 

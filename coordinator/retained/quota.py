@@ -179,7 +179,9 @@ class RetainedQuota:
             self._counters.retained_not_stored += 1
             cleared = RETAIN_HEADERS[False]
             message.retain = False
-            message.headers = [cleared if one == RETAIN_HEADERS[True] else one for one in message.headers]
+            message.headers = [
+                cleared if header == RETAIN_HEADERS[True] else header for header in message.headers
+            ]
         if self._log_throttle.allows(self._clock()):
             log.warning(
                 "The message of client %r on %r is %s: delete retained messages, or raise %s",

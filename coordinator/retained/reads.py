@@ -138,7 +138,7 @@ class PeerReads:
                 if not (cursor := cursor_of(query, snapshot, path)).is_done:
                     queued[path] = cursor
         paged = cursor_of(query, snapshot, CopyPath.PAGED)
-        weight = sum(filter_weight(one.filter) for one in query.filters)
+        weight = sum(filter_weight(wanted.filter) for wanted in query.filters)
         read = self._busy[query.read_id] = _Read(query.read_id, snapshot, paged, queued, weight, answer)
         for path, cursor in list(queued.items()):
             copies = sources.queued if path is CopyPath.QUEUED else sources.ordered

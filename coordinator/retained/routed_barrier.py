@@ -40,7 +40,7 @@ class RoutedBarrier:
         self._routed: dict[str, dict[int, int]] = {}
         self._batches: RetriedBatches[Waiter] = RetriedBatches(
             self._pass,
-            lambda one: one.is_wanted(),
+            lambda waiter: waiter.is_wanted(),
             (KafkaException, KafkaIOError, TimeoutError),
             "the router's progress for the retained messages of %d SUBSCRIBEs",
         )
@@ -62,7 +62,7 @@ class RoutedBarrier:
             await asyncio.to_thread(self._markers.close)
 
     async def _pass(self, waiters: list[Waiter]) -> None:
-        logs = {one.log for one in waiters}
+        logs = {waiter.log for waiter in waiters}
         if not logs or self._stopping.is_set():
             return
         offsets = await asyncio.get_running_loop().run_in_executor(self._thread, self._prove, logs)

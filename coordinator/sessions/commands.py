@@ -40,11 +40,15 @@ def changed(
             yield Store(subscription_key(client_id, made.filter), made)
             yield Subscribe(client_id, session.node, made, kind)
     for filter in event.filters:
-        gone = [one for one in ended_together(filter, held) if held.pop(one, None) is not None]
+        gone = [
+            ended_filter
+            for ended_filter in ended_together(filter, held)
+            if held.pop(ended_filter, None) is not None
+        ]
         reasons.append(SUCCESS if gone else NO_SUBSCRIPTION_EXISTED)
-        for one in gone:
-            yield Store(subscription_key(client_id, one), None)
-            yield Unsubscribe(client_id, one)
+        for ended_filter in gone:
+            yield Store(subscription_key(client_id, ended_filter), None)
+            yield Unsubscribe(client_id, ended_filter)
     yield reply(event, DONE, tuple(reasons))
 
 

@@ -74,6 +74,10 @@ class SessionCounts:
             # Not read_committed: a dead owner's open transaction must not delay every CONNECT.
             settings = {"group.id": self._group, "isolation.level": "read_uncommitted"}
             self._consumer = new_consumer(self._kafka, settings)
-        places = [TopicPartition(self._topic, one) for one in range(self._partitions) if one not in without]
+        places = [
+            TopicPartition(self._topic, partition)
+            for partition in range(self._partitions)
+            if partition not in without
+        ]
         found = self._consumer.committed(places, timeout=round_trip(self._kafka).limit(_ANSWER))
         return sum((decode(place.metadata or "") for place in found), Census())

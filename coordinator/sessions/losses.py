@@ -59,7 +59,8 @@ class Loss:
             some, self._unnotified = self._unnotified[:MOST_EFFECTS], self._unnotified[MOST_EFFECTS:]
             node = self.process[0]
             return [
-                Disconnect(node, DisconnectWanted(self._connections[one], one, is_lost=True)) for one in some
+                Disconnect(node, DisconnectWanted(self._connections[connection], connection, is_lost=True))
+                for connection in some
             ]
         if self.end is None or position < self.end:
             return []

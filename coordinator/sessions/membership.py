@@ -65,13 +65,15 @@ class AbsenceTracker:
         if has_joined and group.coordinator != self._coordinator:
             self.disturbed(now)
         self._coordinator = group.coordinator
-        self._since = {one: self._since.get(one, now) for one in holders if one not in members}
+        self._since = {
+            process: self._since.get(process, now) for process in holders if process not in members
+        }
         margin = self._limit(0, _REJOIN)
         self.absent = frozenset(
-            one for one, since in self._since.items() if now >= since + self._grace + margin
+            process for process, since in self._since.items() if now >= since + self._grace + margin
         )
         restarted = {node for node, _ in members}
-        lost = {one for one in self._since if one[0] in restarted}
+        lost = {process for process in self._since if process[0] in restarted}
         return lost | self.absent if now >= self._trusted_at + margin else lost
 
 

@@ -154,7 +154,7 @@ class Owner(GroupRole[OwnedPartition]):
         self._begin_losses(partitions)
         self._repair(batch)
         self.counts.update(
-            {one.number: one.ownership.census for one in partitions}, has_events=bool(batch.records)
+            {owned.number: owned.ownership.census for owned in partitions}, has_events=bool(batch.records)
         )
         decided_at = time.monotonic()
         self._tenants.owned = {number: owned.records for number, owned in batch.states.items()}
@@ -177,7 +177,7 @@ class Owner(GroupRole[OwnedPartition]):
         partitions, now_ms = batch.states.values(), epoch_ms()
         decided: Decided = []
         reads = self._returns.results()
-        batch.changed.update(one.number for one in partitions if one.ownership.returns in reads)
+        batch.changed.update(owned.number for owned in partitions if owned.ownership.returns in reads)
         for number, owned in batch.states.items():
             if number in batch.ends:
                 owned.reached(batch.ends[number])
@@ -224,7 +224,9 @@ class Owner(GroupRole[OwnedPartition]):
     def _repair(self, batch: GroupBatch[OwnedPartition]) -> None:
         """Undo late tombstones before any grant: a client that returns to its node does not rewrite its routes."""
         repairs = [
-            (one, effects) for one in batch.states.values() if (effects := one.repairs(self._tombstones))
+            (owned, effects)
+            for owned in batch.states.values()
+            if (effects := owned.repairs(self._tombstones))
         ]
         if repairs:
             # Nothing fences the repairs, so an empty commit first proves that this owner's state is current.
@@ -232,7 +234,9 @@ class Owner(GroupRole[OwnedPartition]):
             self._commit(batch, repairs, time.monotonic())
 
     def _watch(self, partitions: Collection[OwnedPartition]) -> None:
-        self._liveness.watch(frozenset(one for owned in partitions for one in owned.ownership.processes))
+        self._liveness.watch(
+            frozenset(process for owned in partitions for process in owned.ownership.processes)
+        )
         self._node_fences.update(loss for owned in partitions for loss in owned.losses.values())
         contested = dict(item for owned in partitions for item in owned.ownership.contested.items())
         self._fences.update(contested, time.monotonic())

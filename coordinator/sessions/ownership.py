@@ -447,7 +447,7 @@ class Ownership:
         """When `expire` may have something to do; None for never."""
         deadlines = [self._expiries[0][0]] if self._expiries else []
         others = (
-            one.next_deadline_ms for one in (self.removals, self._leftovers, self._wills, self.presence)
+            timers.next_deadline_ms for timers in (self.removals, self._leftovers, self._wills, self.presence)
         )
         return min([*deadlines, *(at for at in others if at is not None)], default=None)
 
@@ -458,9 +458,17 @@ class Ownership:
             *self._wills.due(now_ms, most, MOST_WILL_BYTES),
             *self.presence.due(now_ms, most, MOST_WILL_BYTES),
         ]
-        leftovers = ((one, self._sessions.get(one)) for one in self._leftovers.due(now_ms, most))
-        unused = (one for one, session in leftovers if session is None or not session.is_persistent)
-        effects += (Clear(one, is_leftovers=True) for one in unused if not self.returns.is_clearing(one))
+        leftovers = (
+            (client_id, self._sessions.get(client_id)) for client_id in self._leftovers.due(now_ms, most)
+        )
+        unused = (
+            client_id for client_id, session in leftovers if session is None or not session.is_persistent
+        )
+        effects += (
+            Clear(client_id, is_leftovers=True)
+            for client_id in unused
+            if not self.returns.is_clearing(client_id)
+        )
         room = MOST_WILL_BYTES
         while self._expiries and self._expiries[0][0] <= now_ms and most > 0 and room > 0:
             if len(effects) >= MOST_EFFECTS:

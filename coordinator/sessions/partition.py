@@ -65,7 +65,7 @@ class OwnedPartition:
 
     def take_over_from(self, absent: Container[Process]) -> None:
         """Begin to release those sessions of absent incarnations that another connection waits for."""
-        for holder in {(one.node, one.boot) for one in self.ownership.contested.values()}:
+        for holder in {(session.node, session.boot) for session in self.ownership.contested.values()}:
             if holder in absent and holder not in self.losses:
                 self.losses[holder] = Loss(holder, self.number, self.ownership, is_partial=True)
 

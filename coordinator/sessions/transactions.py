@@ -118,7 +118,7 @@ class Transactions:
             if presence:
                 self._presence.write(transaction, presence)
 
-        batch.commit([self._offset(one) for one, _ in decided], write)
+        batch.commit([self._offset(owned) for owned, _ in decided], write)
         self._count(returns)
         for effect in effects:
             if type(effect) is NoteTakeover:
@@ -154,7 +154,7 @@ class Transactions:
         for returned in returns:
             counters = self._context.counters
             counters.shared_returned += len(returned.messages)
-            counters.drop_shared("sent", (one.filter for one in returned.dropped_sent))
+            counters.drop_shared("sent", (message.filter for message in returned.dropped_sent))
             counters.drop_shared("unreachable", returned.dropped_without_topic)
             counters.drop("dropped_session_ended", returned.client_id, returned.discarded)
 
@@ -173,7 +173,7 @@ class Transactions:
             transaction.produce(topics.shares, message.value, message.filter.encode(), message.headers)
         # Also before a `cleared`, so that the sink does not count them,
         # and a report of late deliveries does not return them again.
-        finished = [one.offset for one in (*messages, *returned.dropped_sent)]
+        finished = [message.offset for message in (*messages, *returned.dropped_sent)]
         for start in range(0, len(finished), _ACKED):
             offsets = finished[start : start + _ACKED]
             value, event = persisted_record.encode_event(EventKind.ACKED, offsets)

@@ -52,7 +52,7 @@ class WillPublications:
     def prepare(self, wills: Sequence[PublishWill]) -> PreparedWills:
         """Find out which wills are still unpublished, and their routes."""
         published = self._published(wills)
-        messages = [_message(one) for one in wills if one.stored.connection.encode() not in published]
+        messages = [_message(will) for will in wills if will.stored.connection.encode() not in published]
         prepared = PreparedWills([], list(filter(_is_retained, published.values())))
         for message, outcome in zip(messages, self._publisher.prepare(messages), strict=True):
             if isinstance(outcome, Result):

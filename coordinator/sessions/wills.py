@@ -70,7 +70,7 @@ class StoredWills:
         if will is None or not (size := quota_bytes(will)):
             return 0
         return size - max(
-            (quota_bytes(one.will) for one in self._wills.get(client_id, {}).values()), default=0
+            (quota_bytes(stored.will) for stored in self._wills.get(client_id, {}).values()), default=0
         )
 
     # steps

@@ -151,14 +151,19 @@ class Commits:
 
     def _offsets(self, checkpoints: Iterable[Checkpoint]) -> list[TopicPartition]:
         topic = self._records.topics.shares
-        return [TopicPartition(topic, one.partition.number, one.next_offset) for one in checkpoints]
+        return [
+            TopicPartition(topic, checkpoint.partition.number, checkpoint.next_offset)
+            for checkpoint in checkpoints
+        ]
 
     def _write_states(self, transaction: Transaction, checkpoints: Iterable[Checkpoint]) -> None:
-        for one in checkpoints:
-            number = one.partition.number
+        for checkpoint in checkpoints:
+            number = checkpoint.partition.number
             key = shared_record.encode_state_key(number)
-            transaction.produce(self._records.topics.share_states, one.value, key, [], number)
+            transaction.produce(self._records.topics.share_states, checkpoint.value, key, [], number)
 
 
 def _uncommitted(batch: _Batch) -> list[DispatchedPartition]:
-    return [one for one in batch.states.values() if one.committed_offset < one.next_offset]
+    return [
+        partition for partition in batch.states.values() if partition.committed_offset < partition.next_offset
+    ]

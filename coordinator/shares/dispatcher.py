@@ -132,7 +132,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
     def idle_seconds(self, states: Collection[DispatchedPartition]) -> float:
         if self._reads is not None and self._reads.is_busy:
             return _READING
-        return _SOON if any(one.dispatch.parked for one in states) else _IDLE
+        return _SOON if any(partition.dispatch.parked for partition in states) else _IDLE
 
     @override
     def process(self, batch: _Batch) -> None:
@@ -164,8 +164,8 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         if any(writes for _, writes in planned):
             self._appends.connect()  # it gets ready during the first batch, which takes a transaction
         self._commits.check(batch)  # the process may have stalled since
-        self._append([(one, writes) for one, writes in planned if one.may_append(writes)])
-        if rest := [(one, writes) for one, writes in planned if one.dispatch.pending]:
+        self._append([(partition, writes) for partition, writes in planned if partition.may_append(writes)])
+        if rest := [(partition, writes) for partition, writes in planned if partition.dispatch.pending]:
             self._commit(rest, batch)
 
     def _find_due(self, partitions: Iterable[DispatchedPartition]) -> None:
@@ -175,8 +175,10 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             partition.dispatch.forget_empty(changed, self._view.groups.members)
 
     def _plan(self, busy: Sequence[DispatchedPartition]) -> Decided:
-        nodes = self._reachable({message.group for one in busy for message in one.dispatch.pending})
-        return [(one, one.dispatch.plan(self._view.groups.members, nodes)) for one in busy]
+        nodes = self._reachable(
+            {message.group for partition in busy for message in partition.dispatch.pending}
+        )
+        return [(partition, partition.dispatch.plan(self._view.groups.members, nodes)) for partition in busy]
 
     def _append(self, planned: Decided) -> None:
         """Write without a transaction."""
@@ -187,7 +189,7 @@ class Dispatcher(GroupRole[DispatchedPartition]):
 
     def _report_late(self, queued: Sequence[Queued]) -> None:
         """A member's subscription changes before its owner reads its queue, so only then can that read miss these."""
-        changed = changed_members(self._view, [one.write for one in queued])
+        changed = changed_members(self._view, [append.write for append in queued])
         late: dict[tuple[DispatchedPartition, str], list[int]] = {}
         for partition, write, offset in queued if changed else ():
             if (write.message.group, write.member) in changed:
@@ -196,7 +198,9 @@ class Dispatcher(GroupRole[DispatchedPartition]):
                         "Kafka did not report the offset of a delivery to a member that left"
                     )
                 late.setdefault((partition, write.member.client_id), []).append(offset)
-        self._appends.append([(one, [Report(member, tuple(own))]) for (one, member), own in late.items()])
+        self._appends.append(
+            [(partition, [Report(member, tuple(own))]) for (partition, member), own in late.items()]
+        )
 
     def _commit(self, planned: Decided, batch: _Batch) -> None:
         while True:
@@ -204,29 +208,33 @@ class Dispatcher(GroupRole[DispatchedPartition]):
                 dropped = self._commits.commit(batch, planned)
                 break
             except MembersChangedError:
-                for one, _ in planned:
-                    one.dispatch.undo()
-                planned = self._plan([one for one, _ in planned])
+                for partition, _ in planned:
+                    partition.dispatch.undo()
+                planned = self._plan([partition for partition, _ in planned])
         self._planned(planned, dropped)
 
     def _planned(self, planned: Decided, dropped: list[str]) -> None:
         """The writes are durable, except for `dropped` deliveries."""
         counters, delivered = self._context.counters, 0
-        for one, writes in planned:
-            one.dispatch.planned()
-            one.written()
+        for partition, writes in planned:
+            partition.dispatch.planned()
+            partition.written()
             parked = [write for write in writes if isinstance(write, Park)]
-            one.remember(parked)
-            one.due.update(write.message.group for write in parked)  # their members may have changed already
+            partition.remember(parked)
+            partition.due.update(
+                write.message.group for write in parked
+            )  # their members may have changed already
             counters.shared_parked += len(parked)
             delivered += sum(isinstance(write, Deliver) for write in writes)
-            counters.drop_shared("no_member", one.dispatch.take_dropped())
+            counters.drop_shared("no_member", partition.dispatch.take_dropped())
         counters.shared_deliveries += delivered - len(dropped)
         counters.drop_shared("unreachable", dropped)
 
     def _reachable(self, groups: Iterable[str]) -> Collection[str]:
         """The nodes with online members of these groups that are responsive and can be written to."""
-        nodes = {one.node for group in groups for one in self._view.groups.members(group) if one.is_online}
+        nodes = {
+            member.node for group in groups for member in self._view.groups.members(group) if member.is_online
+        }
         nodes = self._responsive(nodes)
         return nodes - self._records.unreachable(nodes)
 

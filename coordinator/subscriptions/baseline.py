@@ -40,12 +40,14 @@ class Baseline:
 
 def choose_baseline(node: str, ends: Mapping[int, int], reports: Collection[GatewayState]) -> Baseline:
     """The newest table that a coordinator has seen; the log's `ends` if that would leave too much pending."""
-    tables = [one.router.table_version for one in reports if len(one.router.table_version) == len(ends)]
+    tables = [
+        report.router.table_version for report in reports if len(report.router.table_version) == len(ends)
+    ]
     seen = [max((table[number] for table in tables), default=0) for number in range(len(ends))]
     versions = tuple(min(version, ends[number]) for number, version in enumerate(seen))
     if sum(ends.values()) - sum(versions) > MOST_PENDING_RECORDS:
         versions = tuple(ends[number] for number in range(len(ends)))
-    others = (one.node for one in reports if one.role == COMBINED and one.node != node)
+    others = (report.node for report in reports if report.role == COMBINED and report.node != node)
     return Baseline(versions, frozenset(name.encode() for name in others))
 
 

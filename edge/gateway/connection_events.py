@@ -158,9 +158,15 @@ class ConnectionEvents:
             tracer.ended(connection, connection.core, event)
         self._drain_budget += self._draining.pop(connection, 0)
         if connection.core.queued:  # a share group takes back its own, which have a tag
-            unsent = (one for one in connection.core.session.outbound.unfinished() if not one.packet_id)
+            unsent = (
+                delivery
+                for delivery in connection.core.session.outbound.unfinished()
+                if not delivery.packet_id
+            )
             self._counters.drop(
-                "dropped_disconnected", connection.client_id, sum(one.message.tag is None for one in unsent)
+                "dropped_disconnected",
+                connection.client_id,
+                sum(delivery.message.tag is None for delivery in unsent),
             )
         if self._rates is not None:
             self._rates.ended(connection)

@@ -155,8 +155,8 @@ class BridgeIntegration(Integration):
             raise
 
     async def _exchange(self, connected: Callable[[], None]) -> None:
-        self._draining = [one for one in self._draining if not one.is_empty.is_set()]
-        if sum(one.held_bytes for one in self._draining) > MAX_HELD_BYTES:
+        self._draining = [receiver for receiver in self._draining if not receiver.is_empty.is_set()]
+        if sum(receiver.held_bytes for receiver in self._draining) > MAX_HELD_BYTES:
             await self._draining[-1].is_empty.wait()  # otherwise a flapping link would pile up messages
         self._echoes = None
         with closing(await self._connect(self._packet(), self._receiver.receive)) as connection:
@@ -214,7 +214,7 @@ class BridgeIntegration(Integration):
             if self._inbound.filters:  # its own values, if it still has them, may be newer
                 await _caught_up(self._receiver)
             await self.session.connection.subscribe(
-                [replace(one, retain_handling=0) for one in self._subscriptions]
+                [replace(subscription, retain_handling=0) for subscription in self._subscriptions]
             )
         self._owes_retained = False
         await connection.wait()

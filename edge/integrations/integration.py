@@ -95,7 +95,9 @@ class Integration(ABC):
 
     async def check_broker(self) -> str:
         """Try the login and the filters without touching the session; raises `IntegrationError`."""
-        filters = [Subscription(one.filter, retain_handling=2) for one in self._subscriptions]
+        filters = [
+            Subscription(subscription.filter, retain_handling=2) for subscription in self._subscriptions
+        ]
         for _ in self._gateways.each_address():
             with closing(await self._connect_claimant()) as connection:
                 await self._claim(connection)

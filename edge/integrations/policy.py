@@ -224,7 +224,7 @@ class RefusalPolicy:
     def wants_to_divert(self, now: float) -> bool:
         """Whether looking ahead must end for that."""
         return self._is_overdue(now) and any(
-            one.refusal.scope is Scope.CONTENT for one in self._suspects.values()
+            suspect.refusal.scope is Scope.CONTENT for suspect in self._suspects.values()
         )
 
     def _is_overdue(self, now: float) -> bool:

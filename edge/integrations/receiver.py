@@ -133,8 +133,8 @@ class Receiver:
     def successor(self) -> Receiver:
         """For the next connection, while this one's messages are still forwarded. It recognizes their repeats."""
         successor = Receiver(self._forward, self._stats, is_local=self._is_local, window=self.next_window)
-        unfinished = (one for one in self._earlier.values() if not one.is_finished)
-        successor._earlier = {one.packet.packet_id: one for one in (*unfinished, *self._held)}
+        unfinished = (received for received in self._earlier.values() if not received.is_finished)
+        successor._earlier = {received.packet.packet_id: received for received in (*unfinished, *self._held)}
         return successor
 
     def look_ahead(self) -> None:
@@ -150,11 +150,13 @@ class Receiver:
         window = min(self.window, given.receive_maximum or WINDOW)
         is_full = len(self._held) >= window or self._held_bytes >= 0.9 * IN_FLIGHT_BYTES
         if is_full and CONNACK_PROPERTY in given.user_properties:
-            self._kept_topics = {one.packet.topic for one in self._held if not one.is_finished}
+            self._kept_topics = {received.packet.topic for received in self._held if not received.is_finished}
             self._held_bytes = 0
-            for one in self._held:
-                one.is_kept = not one.is_finished
-                connection.core.confirm_publish(one.packet.packet_id, KEEP_CODE if one.is_kept else 0)
+            for received in self._held:
+                received.is_kept = not received.is_finished
+                connection.core.confirm_publish(
+                    received.packet.packet_id, KEEP_CODE if received.is_kept else 0
+                )
             connection.flush_soon()
 
     def receive(self, connection: Connection, packet: Publish) -> None:

@@ -56,7 +56,7 @@ class Requests:
 
     def build(self, documents: Sequence[Document]) -> Request:
         """The request for a message or batch; raises `RejectedError`."""
-        first, ids = documents[0], ",".join(one.id for one in documents)
+        first, ids = documents[0], ",".join(document.id for document in documents)
         body, headers = self._content(documents, ids)
         headers["user-agent"] = self._agent
         headers["webhook-id"] = ids if len(documents) == 1 else hashlib.sha256(ids.encode()).hexdigest()[:32]
@@ -88,7 +88,7 @@ class Requests:
             return msgspec.json.encode(documents if is_batch else first), {"content-type": "application/json"}
         headers = {"content-type": "application/octet-stream"}
         if is_batch:
-            lines = (one.payload_bytes.removesuffix(b"\n") + b"\n" for one in documents)
+            lines = (document.payload_bytes.removesuffix(b"\n") + b"\n" for document in documents)
             return b"".join(lines), headers | {"mqtt-ids": ids}
         if content_type := (first.content_type or "").strip():
             headers["content-type"] = quote(content_type, safe=_HEADER_SIGNS + " ")

@@ -55,7 +55,7 @@ async def keep_trying(
 
 async def until_first(*awaitables: Awaitable[object]) -> None:
     """Run them until one returns or raises, and cancel the others."""
-    tasks = [asyncio.ensure_future(one) for one in awaitables]
+    tasks = [asyncio.ensure_future(awaitable) for awaitable in awaitables]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         for task in done:

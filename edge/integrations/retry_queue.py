@@ -144,7 +144,7 @@ class RetryQueue(Generic[Item]):
             self._return(waiting, ready.popleft())
 
     def _next_suspect(self) -> _SetAside[Item] | None:
-        return next((one for one in self._set_aside.values() if one.trying is None), None)
+        return next((line for line in self._set_aside.values() if line.trying is None), None)
 
     def _due_at(self, waiting: _SetAside[Item], now: float) -> float:
         """Until the target works again, all suspects together make one attempt after each pause."""
@@ -168,7 +168,7 @@ class RetryQueue(Generic[Item]):
     def _try_successor(self, waiting: _SetAside[Item], now: float) -> None:
         self._skip_set_aside(now)
         suspect, *rest = waiting.messages
-        successors = [one for one in rest if one.qos and not one.is_accepted]
+        successors = [successor for successor in rest if successor.qos and not successor.is_accepted]
         if successors and (index := self._policy.successor_to_try(suspect.topic, now)) is not None:
             self._try(waiting, successors[index % len(successors)])
 
@@ -179,9 +179,9 @@ class RetryQueue(Generic[Item]):
         finished = 0
         while rejection is not None and finished < len(rest) and rest[finished].is_accepted:
             finished += 1
-        for one in rest:
-            one.is_accepted = False
+        for successor in rest:
+            successor.is_accepted = False
         self._ready.extendleft(reversed(rest[finished:]))
         suspect.done(rejection)
-        for one in rest[:finished]:
-            one.done(None)
+        for successor in rest[:finished]:
+            successor.done(None)

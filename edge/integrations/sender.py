@@ -90,12 +90,12 @@ class Sender:
         queue, in_flight, now = self._queue, self._in_flight, _now()
         window = min(self._max_in_flight, 1 + self._answers)
         while len(in_flight) < window and connection.core.has_room and not (in_flight and self._is_alone):
-            if (one := queue.peek(now, is_idle=not in_flight)) is None:
+            if (publication := queue.peek(now, is_idle=not in_flight)) is None:
                 if not in_flight:
                     self._fill_at(connection, queue.retry_at(now))
                 return
-            refusal = self._policy.last_refusal(one.topic)
-            if refusal and self._policy.refuses_unsent(one.topic, now):
+            refusal = self._policy.last_refusal(publication.topic)
+            if refusal and self._policy.refuses_unsent(publication.topic, now):
                 queue.refused(queue.take(now), Refusal(Scope.MESSAGE, f"{refusal.text} on this topic"), now)
                 continue
             goes_alone = refusal is not None and refusal.ends_connection
@@ -107,22 +107,30 @@ class Sender:
             self._is_alone = goes_alone
             self._publish(connection, queue.take(now), now)
 
-    def _publish(self, connection: Connection, one: Publication, now: float) -> None:
-        message = OutgoingMessage(one.topic, one.payload, one.properties, one.expires_at, one)
-        retain = one.retain and connection.may_retain
-        outcome = connection.core.deliver(message, one.qos, retain, (), one.expires_at and time.monotonic())
+    def _publish(self, connection: Connection, publication: Publication, now: float) -> None:
+        message = OutgoingMessage(
+            publication.topic,
+            publication.payload,
+            publication.properties,
+            publication.expires_at,
+            publication,
+        )
+        retain = publication.retain and connection.may_retain
+        outcome = connection.core.deliver(
+            message, publication.qos, retain, (), publication.expires_at and time.monotonic()
+        )
         if outcome is not DeliveryOutcome.SENT:
             is_expired = outcome is DeliveryOutcome.DROPPED_EXPIRED
             text = EXPIRED if is_expired else f"it is too large for {connection.name}"
-            self._queue.refused(one, Refusal(Scope.MESSAGE, text), now)
+            self._queue.refused(publication, Refusal(Scope.MESSAGE, text), now)
             return
         if self._on_sent:
-            self._on_sent(one)
-        if one.qos:
-            self._in_flight[one] = None
+            self._on_sent(publication)
+        if publication.qos:
+            self._in_flight[publication] = None
         else:
-            self._qos_0_attempt = one.attempt
-            one.done(None)
+            self._qos_0_attempt = publication.attempt
+            publication.done(None)
 
     def _fill_at(self, connection: Connection, at: float | None) -> None:
         if self._timer:
@@ -130,7 +138,7 @@ class Sender:
         self._timer = None if at is None else asyncio.get_running_loop().call_at(at, connection.flush_soon)
 
     def _completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        one, code = cast(Publication, event.message.tag), event.reason_code
+        publication, code = cast(Publication, event.message.tag), event.reason_code
         refusal = None
         if code >= FAILURE:
             refusal = Refusal(scope_of_puback(code), f"{connection.name} answered {reason_text(code)}")
@@ -138,13 +146,13 @@ class Sender:
                 connection.abort(IntegrationError(refusal.text))  # the later messages are repeated after it
                 return
         self._answers += 1
-        del self._in_flight[one]
-        if one.attempt > self._qos_0_attempt:
+        del self._in_flight[publication]
+        if publication.attempt > self._qos_0_attempt:
             self._qos_0_attempt = 0
         if refusal:
-            self._queue.refused(one, refusal, connection.heard_at)
+            self._queue.refused(publication, refusal, connection.heard_at)
         else:
-            self._queue.accepted(one, connection.heard_at)
+            self._queue.accepted(publication, connection.heard_at)
 
 
 def _now() -> float:

@@ -33,9 +33,13 @@ class Subscriber:
 
     async def subscribe(self, connection: Connection) -> None:
         """Send all filters but those that wait for `retry`."""
-        wanted = [one for one in self._subscriptions if one.filter not in self._retry_at]
-        packets = _packets([one for one in wanted if one.filter not in self._doubtful])
-        packets += [[one] for one in wanted if one.filter in self._doubtful]
+        wanted = [
+            subscription for subscription in self._subscriptions if subscription.filter not in self._retry_at
+        ]
+        packets = _packets(
+            [subscription for subscription in wanted if subscription.filter not in self._doubtful]
+        )
+        packets += [[subscription] for subscription in wanted if subscription.filter in self._doubtful]
         for number, packet in enumerate(packets):
             await asyncio.sleep(_SECONDS_PER_PACKET if number else 0)
             await self._send(connection, packet)
@@ -46,7 +50,10 @@ class Subscriber:
             filter = min(self._retry_at, key=self._retry_at.__getitem__)
             seconds = self._retry_at[filter] - asyncio.get_running_loop().time()
             await asyncio.sleep(max(seconds, _SECONDS_PER_PACKET))
-            await self._send(connection, [one for one in self._subscriptions if one.filter == filter])
+            await self._send(
+                connection,
+                [subscription for subscription in self._subscriptions if subscription.filter == filter],
+            )
         while True:
             await asyncio.Future()
 
@@ -59,7 +66,7 @@ class Subscriber:
                 error.may_be_refusal = True
                 if len(packet) == 1:
                     self._refused(packet[0].filter, str(error), _LONGEST_COSTLY_RETRY)
-                self._doubtful.update(one.filter for one in packet)
+                self._doubtful.update(subscription.filter for subscription in packet)
             raise
         for wanted, code in zip(packet, codes, strict=False):
             self._doubtful.discard(wanted.filter)

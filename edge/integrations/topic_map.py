@@ -35,9 +35,9 @@ class TopicMap:
     def __init__(self, topics: Iterable[BridgedTopics], direction: Literal["out", "in"]) -> None:
         self._trees: list[_Tree] = []
         wanted: dict[str, int] = {}
-        for one in topics:
-            if one.direction in (direction, "both"):
-                tree = _tree(one, is_outbound=direction == "out")
+        for mapping in topics:
+            if mapping.direction in (direction, "both"):
+                tree = _tree(mapping, is_outbound=direction == "out")
                 filter = tree.filter
                 self._trees.append(tree)
                 if (delivered := delivered_filter(filter)) != filter:
@@ -45,7 +45,7 @@ class TopicMap:
                     self._trees.append(
                         tree._replace(filter=delivered, source_prefix=tree.source_prefix[removed:])
                     )
-                wanted[filter] = max(one.qos, wanted.get(filter, 0))
+                wanted[filter] = max(mapping.qos, wanted.get(filter, 0))
         self.filters = {
             filter: qos
             for filter, qos in wanted.items()

@@ -128,25 +128,25 @@ class WebhookIntegration(Integration):
 
     async def _next_batch(self, lane: _Lane) -> list[_Posting]:
         queue, loop = lane.queue, asyncio.get_running_loop()
-        while (one := queue.peek(loop.time(), is_idle=True)) is None:
+        while (queued := queue.peek(loop.time(), is_idle=True)) is None:
             lane.added.clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(queue.retry_at(loop.time())):
                     await lane.added.wait()
-        if len(queue) < lane.batch_size and self._policy.last_refusal(one.topic) is None:
+        if len(queue) < lane.batch_size and self._policy.last_refusal(queued.topic) is None:
             await asyncio.sleep(BATCH_WAIT_SECONDS)
         batch, size, now = list[_Posting](), 0, loop.time()
         while len(batch) < lane.batch_size and size < MAX_BATCH_BYTES:
-            one = queue.peek(now, is_idle=not batch)
-            goes_alone = one is not None and self._policy.last_refusal(one.topic) is not None
-            if one is None or (goes_alone and batch):
+            queued = queue.peek(now, is_idle=not batch)
+            goes_alone = queued is not None and self._policy.last_refusal(queued.topic) is not None
+            if queued is None or (goes_alone and batch):
                 break
             queue.take(now)
-            if one.message.expires_at is not None and one.message.expires_at <= time.monotonic():
-                queue.refused(one, Refusal(Scope.MESSAGE, EXPIRED), now)
+            if queued.message.expires_at is not None and queued.message.expires_at <= time.monotonic():
+                queue.refused(queued, Refusal(Scope.MESSAGE, EXPIRED), now)
                 continue
-            batch.append(one)
-            size += one.message.size
+            batch.append(queued)
+            size += queued.message.size
             if goes_alone:
                 break
         return batch
@@ -154,8 +154,8 @@ class WebhookIntegration(Integration):
     def _settle(self, lane: _Lane, batch: list[_Posting], refusal: Refusal | None, now: float) -> None:
         if refusal is None:
             lane.batch_size = min(2 * lane.batch_size, self._settings.batch_size)
-            for one in batch:
-                lane.queue.accepted(one, now)
+            for queued in batch:
+                lane.queue.accepted(queued, now)
         elif refusal.scope is Scope.TARGET:
             lane.batch_size = len(batch)  # the same request again, with the same id
             lane.queue.put_back(batch, refusal, now)
@@ -168,7 +168,7 @@ class WebhookIntegration(Integration):
     async def _post(self, client: httpx.AsyncClient, batch: list[_Posting]) -> Refusal | None:
         loop = asyncio.get_running_loop()
         try:
-            request = self._requests.build([document_of(one.message) for one in batch])
+            request = self._requests.build([document_of(queued.message) for queued in batch])
             await self._wait_for_turn(len(batch))
             headers = self._requests.signed_headers(request, time.time())
             response = await self._exchange(

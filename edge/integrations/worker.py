@@ -37,10 +37,13 @@ _LINGER_SECONDS = 0.2  # for the brokers to read the last acknowledgements
 def build_integrations(tables: Integrations) -> list[Integration]:
     """Prepare the bridges and webhooks, which reads their secrets; raises `ConfigurationError`."""
     builders: dict[str, Callable[[], Integration]] = {
-        **{name: partial(BridgeIntegration, name, one, tables.broker) for name, one in tables.bridge.items()},
         **{
-            name: partial(WebhookIntegration, name, one, tables.broker)
-            for name, one in tables.webhook.items()
+            name: partial(BridgeIntegration, name, table, tables.broker)
+            for name, table in tables.bridge.items()
+        },
+        **{
+            name: partial(WebhookIntegration, name, table, tables.broker)
+            for name, table in tables.webhook.items()
         },
     }
     integrations = []
@@ -60,19 +63,19 @@ def reporting(
     offsets, producer = Offsets(kafka, timeout=_KAFKA_SECONDS), new_best_effort_producer(kafka)
 
     def records() -> Iterator[tuple[bytes, bytes]]:
-        queues = {one: (topics.application(one.client_id), 0) for one in integrations}
+        queues = {integration: (topics.application(integration.client_id), 0) for integration in integrations}
         waiting = [
             queue
-            for one, queue in queues.items()
-            if one.is_active and one.session.receiver.offset is not None
+            for integration, queue in queues.items()
+            if integration.is_active and integration.session.receiver.offset is not None
         ]
         try:
             ends = offsets.ends_of(waiting) if waiting else {}
         except KafkaException:
             ends = {}
-        for one, queue in queues.items():
-            one.stats.backlog = one.backlog(ends.get(queue))
-            yield state_record.encode(one.stats.record(worker, INTERVAL_SECONDS))
+        for integration, queue in queues.items():
+            integration.stats.backlog = integration.backlog(ends.get(queue))
+            yield state_record.encode(integration.stats.record(worker, INTERVAL_SECONDS))
 
     reporter = StateReporter("the integrations", topics.states, lambda: producer, records)
     reporter.start()
@@ -89,23 +92,25 @@ def run_worker(
     is_job_started: Callable[[], bool],
 ) -> None:
     """Run until SIGTERM or SIGINT; raises `OSError` if the metrics' address is unavailable."""
-    stats = [one.stats for one in integrations]
+    stats = [integration.stats for integration in integrations]
     registry = process_registry("integrations", worker=worker)
     registry.register(IntegrationCollector(stats))
 
     async def announce_start() -> None:
-        while any(one.state == STARTING for one in stats) or not is_job_started():  # noqa: ASYNC110
+        while any(statistics.state == STARTING for statistics in stats) or not is_job_started():  # noqa: ASYNC110
             await asyncio.sleep(_POLL_SECONDS)
-        announce("INTEGRATING", {one.name: one.state for one in stats})
+        announce("INTEGRATING", {statistics.name: statistics.state for statistics in stats})
         await asyncio.Future()
 
     async def run() -> None:
         stopping = asyncio.Event()
         for number in signal.SIGTERM, signal.SIGINT:
             asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-        await until_first(stopping.wait(), announce_start(), *(one.run() for one in integrations))
+        await until_first(
+            stopping.wait(), announce_start(), *(integration.run() for integration in integrations)
+        )
         await asyncio.sleep(_LINGER_SECONDS)
 
     gc.freeze()  # collections would otherwise keep scanning the imported modules
-    with serving(registry, listen, {one.name: one.check for one in stats}):
+    with serving(registry, listen, {statistics.name: statistics.check for statistics in stats}):
         uvloop.run(run())

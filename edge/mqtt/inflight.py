@@ -279,10 +279,10 @@ class OutboundFlows:
         """Take the expired deliveries out of the queue. It is searched only if it may have any."""
         if self._queue is None or now < self._first_expiry:
             return []
-        expired = [one for one in self._queue if one.message.remaining(now) == 0]
-        self._queue = deque(one for one in self._queue if one.message.remaining(now) != 0)
-        self._queued_bytes -= sum(one.message.size for one in expired)
-        expiries = (one.message.expires_at for one in self._queue)
+        expired = [delivery for delivery in self._queue if delivery.message.remaining(now) == 0]
+        self._queue = deque(delivery for delivery in self._queue if delivery.message.remaining(now) != 0)
+        self._queued_bytes -= sum(delivery.message.size for delivery in expired)
+        expiries = (delivery.message.expires_at for delivery in self._queue)
         self._first_expiry = min((at for at in expiries if at is not None), default=math.inf)
         return expired
 

@@ -34,7 +34,11 @@ BEGUN = _Placeholder()
 
 def filters_of(change: Change) -> Iterable[str]:
     """The filters that it adds or removes."""
-    return change.filters if isinstance(change, Unsubscribe) else [one.filter for one in change.subscriptions]
+    return (
+        change.filters
+        if isinstance(change, Unsubscribe)
+        else [subscription.filter for subscription in change.subscriptions]
+    )
 
 
 class _Names:

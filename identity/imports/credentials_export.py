@@ -51,38 +51,44 @@ def write_credentials(
     writer = csv.DictWriter(output, (*columns, *_AFTER_HASH), extrasaction="ignore", quoting=csv.QUOTE_ALL)
     writer.writeheader()
     count = 0
-    for one in credentials:
-        writer.writerow(_row(one))
+    for entry in credentials:
+        writer.writerow(_row(entry))
         count += 1
     return count
 
 
-def _row(one: Credentials) -> dict[str, str]:
+def _row(credentials: Credentials) -> dict[str, str]:
     cells: dict[str, str | None] = {
-        "Name": one.name,
-        "Kind": one.kind,
-        "Client type": one.client_type,
-        "Enabled": str(one.is_enabled).lower(),
-        "Max connections": str(one.limits.connections or ""),
-        "Publish rate": one.limits.publish_rate,
-        "Max subscriptions": str(one.limits.subscriptions or ""),
-        "Mount point": one.mount_point,
-        "Client ID prefix": one.client_id_prefix,
+        "Name": credentials.name,
+        "Kind": credentials.kind,
+        "Client type": credentials.client_type,
+        "Enabled": str(credentials.is_enabled).lower(),
+        "Max connections": str(credentials.limits.connections or ""),
+        "Publish rate": credentials.limits.publish_rate,
+        "Max subscriptions": str(credentials.limits.subscriptions or ""),
+        "Mount point": credentials.mount_point,
+        "Client ID prefix": credentials.client_id_prefix,
     }
-    match one:
+    match credentials:
         case BasicCredentials():
             cells |= {
-                "Client ID": one.client_id,
-                "Username": one.username,
-                "Password hash": one.password_hash,
+                "Client ID": credentials.client_id,
+                "Username": credentials.username,
+                "Password hash": credentials.password_hash,
             }
         case X509Credentials():
-            cells |= {"Common name": one.common_name, "Common name is pattern": str(one.is_pattern).lower()}
+            cells |= {
+                "Common name": credentials.common_name,
+                "Common name is pattern": str(credentials.is_pattern).lower(),
+            }
         case ScramCredentials():
-            cells |= {"Username": one.username, "Password hash": encode_verifiers(one.verifiers)}
+            cells |= {
+                "Username": credentials.username,
+                "Password hash": encode_verifiers(credentials.verifiers),
+            }
     return {column: escape_cell(value or "") for column, value in cells.items()} | {
-        "Pub auth rule patterns": _rules_cell(one.rules.publish),
-        "Sub auth rule patterns": _rules_cell(one.rules.subscribe),
+        "Pub auth rule patterns": _rules_cell(credentials.rules.publish),
+        "Sub auth rule patterns": _rules_cell(credentials.rules.subscribe),
     }
 
 

@@ -63,9 +63,9 @@ class CredentialsImport:
         self._cipher = Fernet(Fernet.generate_key())  # plain passwords must not reach the disk
         self._unrestricted: Counter[Action] = Counter()
         self._mount_points = MountPoints(repository.mount_points())
-        for one in repository.scan():
-            self.stored[one.name] = one
-            self._owners[lookup_key(one)] = one.name
+        for stored in repository.scan():
+            self.stored[stored.name] = stored
+            self._owners[lookup_key(stored)] = stored.name
 
     def add(
         self, line: int, credentials: Credentials, password: str | None = None, *, file: str = ""
@@ -121,7 +121,9 @@ class CredentialsImport:
             while batch := list(islice(names, self._hashing.threads * _PASSWORDS_PER_THREAD)):
                 entries = [self._entries[name] for name in batch]
                 passwords = [self._cipher.decrypt(self._passwords[name]).decode() for name in batch]
-                self._entries.update((one.name, one) for one in pool.map(with_password, entries, passwords))
+                self._entries.update(
+                    (hashed.name, hashed) for hashed in pool.map(with_password, entries, passwords)
+                )
                 done += len(batch)
                 self._hashing.progress(done, total)
 

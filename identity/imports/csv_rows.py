@@ -147,7 +147,12 @@ def _find_header(
         for separator in _SEPARATORS
     )
     number, separator, cells = max(
-        candidates, key=lambda one: (len(known.keys() & map(_fold, set(one[2]))), -one[0], len(one[2]))
+        candidates,
+        key=lambda candidate: (
+            len(known.keys() & map(_fold, set(candidate[2]))),
+            -candidate[0],
+            len(candidate[2]),
+        ),
     )
     names = [_fold(cell) for cell in cells]
     listed = ", ".join(column.replace("_", " ") for column in columns)

@@ -83,7 +83,7 @@ class DiskList(Sequence[_Value]):
 
     def __getitem__(self, index: int | slice) -> Any:
         found = range(self._length)[index]
-        return self._items[str(found)] if isinstance(found, int) else [self[one] for one in found]
+        return self._items[str(found)] if isinstance(found, int) else [self[index] for index in found]
 
     def __len__(self) -> int:
         return self._length

@@ -66,9 +66,9 @@ class Inspector(TopicAdmin):
         for broker in brokers:
             for folder in broker["log_dirs"]:
                 sizes = {
-                    (topic["name"], one["partition_index"]): one["partition_size"]
+                    (topic["name"], partition["partition_index"]): partition["partition_size"]
                     for topic in folder["topics"]
-                    for one in topic["partitions"]
+                    for partition in topic["partitions"]
                 }
                 is_known = folder.get("total_bytes", -1) > 0
                 free, total = (folder["usable_bytes"], folder["total_bytes"]) if is_known else (None, None)
@@ -96,8 +96,11 @@ class Inspector(TopicAdmin):
                 sorted(str(member["client_id"]) for member in described[name]["members"]),
                 {
                     # confluent-kafka commits metadata with the terminator of its C string.
-                    (one.topic, one.partition): (committed.offset, (committed.metadata or "").rstrip("\0"))
-                    for one, committed in offsets.get(name, {}).items()
+                    (partition.topic, partition.partition): (
+                        committed.offset,
+                        (committed.metadata or "").rstrip("\0"),
+                    )
+                    for partition, committed in offsets.get(name, {}).items()
                     if committed.offset >= 0
                 },
             )

@@ -98,20 +98,20 @@ class TopicAdmin:
     def brokers(self) -> list[Broker]:
         """The brokers that are running."""
         with self._librdkafka() as metadata:
-            return [Broker(*one) for one in sorted(metadata.racks().items())]
+            return [Broker(*id_and_rack) for id_and_rack in sorted(metadata.racks().items())]
 
     def broker_settings(self) -> list[dict[str, str]]:
         """Those of each running broker; they are empty if the cluster does not reveal them."""
 
         def describe(client: KafkaAdminClient) -> Any:
-            resources = [ConfigResource("broker", str(one.id)) for one in self.brokers()]
+            resources = [ConfigResource("broker", str(broker.id)) for broker in self.brokers()]
             return client.describe_configs(resources, config_filter="all").get("broker", {})
 
         return [_values(found) for found in self._call(describe).values()]
 
     def auto_creates_topics(self) -> bool:
         """Whether a broker has `auto.create.topics.enable`; False if the cluster does not reveal it."""
-        return any(one.get("auto.create.topics.enable") == "true" for one in self.broker_settings())
+        return any(settings.get("auto.create.topics.enable") == "true" for settings in self.broker_settings())
 
     def api_versions(self) -> dict[str, int]:
         """The highest version of each request that a broker knows, by its name."""
@@ -156,12 +156,12 @@ class TopicAdmin:
     def _try_creating(self, topics: Sequence[KafkaTopic], replication: int) -> list[dict[str, Any]]:
         def request(client: KafkaAdminClient) -> list[dict[str, Any]]:
             new = {
-                one.name: {
+                topic.name: {
                     "num_partitions": 1,
                     "replication_factor": replication,
-                    "configs": dict(one.config),
+                    "configs": dict(topic.config),
                 }
-                for one in topics
+                for topic in topics
             }
             results = client.create_topics(new, validate_only=True, raise_errors=False)["topics"]
             for result in results:
@@ -179,8 +179,8 @@ class TopicAdmin:
             for topic in client.describe_topics(list(names)):
                 if topic["error_code"]:
                     raise errors.for_code(topic["error_code"])(topic["name"])
-                for one in topic["partitions"]:
-                    latest[TopicPartition(topic["name"], one["partition_index"])] = OffsetSpec.LATEST
+                for partition in topic["partitions"]:
+                    latest[TopicPartition(topic["name"], partition["partition_index"])] = OffsetSpec.LATEST
             client.list_partition_offsets(latest)
 
         self._call(request)
@@ -228,7 +228,8 @@ class TopicAdmin:
     def await_reassignments(self, names: Collection[str]) -> None:
         """Wait until none of these topics is being reassigned, which takes as long as copying their data."""
         while any(
-            one.topic in names for one in self._call(lambda client: client.list_partition_reassignments())
+            moving.topic in names
+            for moving in self._call(lambda client: client.list_partition_reassignments())
         ):
             time.sleep(_REASSIGNMENT_POLL)
 
@@ -306,11 +307,11 @@ def _values(settings: Mapping[str, Mapping[str, Any]] | None) -> dict[str, str]:
 
 
 def _state(topic: Mapping[str, Any], settings: Mapping[str, Mapping[str, Any]]) -> TopicState:
-    partitions = sorted(topic["partitions"], key=lambda one: one["partition_index"])
+    partitions = sorted(topic["partitions"], key=lambda partition: partition["partition_index"])
     effective = {name: str(entry["value"]) for name, entry in sorted(settings.items())}
     own = {
         name: effective[name]
         for name in effective
         if settings[name]["config_source"] == "DYNAMIC_TOPIC_CONFIG"
     }
-    return TopicState(topic["name"], [one["replica_nodes"] for one in partitions], own, effective)
+    return TopicState(topic["name"], [partition["replica_nodes"] for partition in partitions], own, effective)

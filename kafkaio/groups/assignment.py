@@ -133,7 +133,7 @@ class Assignment(Generic[State]):
     def take(self, polled: Batch) -> None:
         """Keep polled records for the next batch. Those of a paused partition are fetched again after its seek."""
         fetching: dict[int | None, _Slot[State]] = {
-            n: one for n, one in self._slots.items() if one.is_fetching
+            n: slot for n, slot in self._slots.items() if slot.is_fetching
         }
         for record in polled.records:
             if (slot := fetching.get(record.partition())) is not None:
@@ -160,7 +160,7 @@ class Assignment(Generic[State]):
     def uncopied(self) -> list[TopicPartition]:
         """The positions to commit although they have not moved, once all partitions are loaded."""
         return [
-            one.loaded_at for one in self._slots.values() if one.loaded_at is not None and self.is_settled
+            slot.loaded_at for slot in self._slots.values() if slot.loaded_at is not None and self.is_settled
         ]
 
     def update_membership(self) -> None:
@@ -245,7 +245,9 @@ class Assignment(Generic[State]):
             return polled_as if any(slot.cancelled.is_set() for slot in loaded.values()) else current
 
         first, sent_as = offsets[0].partition, None
-        moved = [one for one in offsets if one.offset != loaded[one.partition].copied_offset]
+        moved = [
+            position for position in offsets if position.offset != loaded[position.partition].copied_offset
+        ]
         while True:
             producer, partition = self._writers.current or self._writers.fence(first, loaded[first].cancelled)
             changed.add(partition)  # after a failure, its load completes or aborts the transaction
@@ -255,9 +257,9 @@ class Assignment(Generic[State]):
                         positions.write(opened, moved)
                     write(opened)
                     opened.send_offsets(offsets, sent_as := membership())
-                for one in moved:
-                    loaded[one.partition].copied_offset = one.offset
-                    loaded[one.partition].loaded_at = None
+                for position in moved:
+                    loaded[position.partition].copied_offset = position.offset
+                    loaded[position.partition].loaded_at = None
                 return
             except DestinationLostError:
                 self._writers.blocked.add(self._id_of(partition))

@@ -131,9 +131,9 @@ def committed_offsets(
 ) -> list[TopicPartition]:
     """The offsets of the consumer's group, negative where there is none. Raises `KafkaException`."""
     found = consumer.committed([TopicPartition(topic, number) for number in partitions], timeout=timeout)
-    for one in found:
-        if one.error is not None:
-            raise KafkaException(one.error)
+    for position in found:
+        if position.error is not None:
+            raise KafkaException(position.error)
     return found
 
 
@@ -144,7 +144,7 @@ def await_committed(kafka: Kafka, group: str, topic: str, offsets: Mapping[int, 
         while (left := deadline - time.monotonic()) > 0:
             with suppress(KafkaException):
                 found = committed_offsets(consumer, topic, offsets, left)
-                if all(one.offset > offsets[one.partition] for one in found):
+                if all(position.offset > offsets[position.partition] for position in found):
                     return True
             time.sleep(_POLL)
     return False

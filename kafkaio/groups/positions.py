@@ -39,9 +39,9 @@ class Positions:
 
     def write(self, transaction: Transaction, offsets: Iterable[TopicPartition]) -> None:
         """Add copies to the transaction that commits these offsets."""
-        for one in offsets:
-            value = typed_json.dump(_Position(self._topic_id, one.offset, one.metadata or ""))
-            transaction.produce(self._log, value, self._prefix + b"%d" % one.partition, partition=0)
+        for position in offsets:
+            value = typed_json.dump(_Position(self._topic_id, position.offset, position.metadata or ""))
+            transaction.produce(self._log, value, self._prefix + b"%d" % position.partition, partition=0)
 
     def read(self, offsets: Offsets, reader: RangeReader) -> dict[int, TopicPartition]:
         """By partition. An unreadable record raises `RecordError`, because skipping it would repeat messages."""
@@ -49,7 +49,9 @@ class Positions:
         for record in reader.latest(self._log, 0, 0, offsets.end(self._log)):
             group, slash, number = (record.key() or b"").rpartition(b"/")
             if group + slash == self._prefix and record.value() is not None:
-                one = typed_json.load(_Position, record.value(), f"a position in {self._log}")
-                if one.topic_id == self._topic_id:
-                    found[int(number)] = TopicPartition(self._topic, int(number), one.offset, one.metadata)
+                position = typed_json.load(_Position, record.value(), f"a position in {self._log}")
+                if position.topic_id == self._topic_id:
+                    found[int(number)] = TopicPartition(
+                        self._topic, int(number), position.offset, position.metadata
+                    )
         return found

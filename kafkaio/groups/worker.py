@@ -261,16 +261,18 @@ class _Member(Generic[State]):
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
         # Any explicit offset will do: it avoids lookups that would race with the seek after loading.
-        consumer.incremental_assign([TopicPartition(one.topic, one.partition, 0) for one in partitions])
+        consumer.incremental_assign(
+            [TopicPartition(partition.topic, partition.partition, 0) for partition in partitions]
+        )
         consumer.pause(partitions)
-        self._assignment.add(one.partition for one in partitions)
+        self._assignment.add(partition.partition for partition in partitions)
         self._has_joined, self._joining_since = True, math.inf
         self._stalls.end(_MEMBERSHIP)
         self._role.rebalanced(is_lost=False)
 
     def _revoked(self, _consumer: Consumer, partitions: list[TopicPartition]) -> None:
         self._hand_over()
-        self._assignment.remove(one.partition for one in partitions)
+        self._assignment.remove(partition.partition for partition in partitions)
         self._await_assignment(is_rebalancing=True)
 
     def _hand_over(self) -> None:
@@ -291,6 +293,6 @@ class _Member(Generic[State]):
         return True
 
     def _lost(self, _consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self._assignment.remove(one.partition for one in partitions)
+        self._assignment.remove(partition.partition for partition in partitions)
         self._await_assignment()
         self._role.rebalanced(is_lost=True)

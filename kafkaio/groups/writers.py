@@ -58,5 +58,9 @@ class Writers:
         """Drop the producer unless its id is that of one of these partitions."""
         with self._lock:
             if (current := self.current) is not None:
-                same = [one for one in partitions if self._id_of(one) == self._id_of(current.partition)]
+                same = [
+                    partition
+                    for partition in partitions
+                    if self._id_of(partition) == self._id_of(current.partition)
+                ]
                 self.current = current._replace(partition=same[0]) if same else None

@@ -65,8 +65,13 @@ def candidates_of_shapes(topic: Column, levels: Column, shapes: Sequence[Shape])
 def fitting_shapes(topic: Column, levels: Column, shapes: Sequence[Shape]) -> Column:
     """The shapes that have a filter which matches a topic: an array of arguments for `generic_candidate`."""
     rows = [
-        {"depth": one.depth, "plus": _bitmap(one.plus), "tail": one.tail, "leading": one.leading_wildcard}
-        for one in shapes
+        {
+            "depth": shape.depth,
+            "plus": _bitmap(shape.plus),
+            "tail": shape.tail,
+            "leading": shape.leading_wildcard,
+        }
+        for shape in shapes
     ]
     # One literal, which the optimizer parses. An expression for each of thousands of shapes takes minutes to plan.
     table = F.from_json(F.lit(json.dumps(rows, separators=(",", ":"))), _SHAPES_DDL)

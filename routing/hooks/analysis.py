@@ -109,8 +109,8 @@ def members(found: Any) -> Iterator[Any]:
 def attributes(plan: Plan) -> dict[str, list[int]]:
     """The expression ids of a plan's output columns, by name. Equal ids mean equal values."""
     found: dict[str, list[int]] = {}
-    for one in members(plan.output()):
-        found.setdefault(one.name(), []).append(one.exprId().id())
+    for attribute in members(plan.output()):
+        found.setdefault(attribute.name(), []).append(attribute.exprId().id())
     return found
 
 

@@ -122,9 +122,9 @@ def read_configuration(file: Path) -> HooksConfiguration:
     if not isinstance(lookups, dict):
         raise HooksError(f"{file}: lookups must be TOML tables: [lookups.NAME]")
     found = HooksConfiguration(
-        tuple(_lookup(_Entry(f"{file}: lookups.{name}", one), name) for name, one in lookups.items()),
-        tuple(_transformation(one, file.parent) for one in _entries(file, content, "transformations")),
-        tuple(_rule(one, file.parent) for one in _entries(file, content, "rules")),
+        tuple(_lookup(_Entry(f"{file}: lookups.{name}", table), name) for name, table in lookups.items()),
+        tuple(_transformation(entry, file.parent) for entry in _entries(file, content, "transformations")),
+        tuple(_rule(entry, file.parent) for entry in _entries(file, content, "rules")),
     )
     for what in ("name", "number"):
         if (twice := _repeated(getattr(rule, what) for rule in found.rules)) is not None:
@@ -164,7 +164,7 @@ class _Entry:
 
     def texts(self, name: str) -> tuple[str, ...]:
         value = self._content.get(name)
-        if not isinstance(value, list) or not value or not all(isinstance(one, str) for one in value):
+        if not isinstance(value, list) or not value or not all(isinstance(text, str) for text in value):
             raise HooksError(f"{self.location}: {name} must be a non-empty list of strings")
         return tuple(value)
 
@@ -172,7 +172,10 @@ class _Entry:
         value = self._content.get(name, {})
         if not isinstance(value, dict):
             raise HooksError(f"{self.location}: {name} must be a table")
-        return {key: str(one).lower() if isinstance(one, bool) else str(one) for key, one in value.items()}
+        return {
+            key: str(option).lower() if isinstance(option, bool) else str(option)
+            for key, option in value.items()
+        }
 
     def statement(self, folder: Path) -> Statement | None:
         """The statement in `sql`, or in the file named by `file`."""
@@ -220,7 +223,7 @@ def _entries(file: Path, content: dict[str, Any], name: str) -> list[_Entry]:
     found = content.get(name, [])
     if not isinstance(found, list):
         raise HooksError(f"{file}: write {name} as [[{name}]]")
-    return [_Entry(f"{file}: {name}[{at}]", one) for at, one in enumerate(found)]
+    return [_Entry(f"{file}: {name}[{at}]", table) for at, table in enumerate(found)]
 
 
 def _repeated(values: Iterable[object]) -> object | None:

@@ -87,7 +87,7 @@ class Hooks:
         versions = list(self._versions())
         with lenient(records.sparkSession):
             for configuration, applies in versions:
-                lookups = {one.name: load_lookup(records, one) for one in configuration.lookups}
+                lookups = {lookup.name: load_lookup(records, lookup) for lookup in configuration.lookups}
                 for transformation in configuration.transformations:
                     messages, changed = transform(as_messages(found, applies), transformation, lookups)
                     found = handle_failures(messages, changed, transformation, exact_guard, self.reports_to)
@@ -99,16 +99,16 @@ class Hooks:
     @property
     def _rules(self) -> list[Rule]:
         return [
-            *(rule for one in self.replaced for rule in one.configuration.rules),
+            *(rule for earlier in self.replaced for rule in earlier.configuration.rules),
             *self.configuration.rules,
         ]
 
     def _versions(self) -> Iterator[tuple[HooksConfiguration, Column]]:
         """Each configuration, oldest first, with the condition that selects its messages."""
         remains = F.lit(True)
-        for one in self.replaced:
-            yield one.configuration, remains & before_offsets(one.ends)
-            remains = ~before_offsets(one.ends)
+        for earlier in self.replaced:
+            yield earlier.configuration, remains & before_offsets(earlier.ends)
+            remains = ~before_offsets(earlier.ends)
         yield self.configuration, remains
 
     def _check_keys(self, spark: SparkSession) -> None:

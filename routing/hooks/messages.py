@@ -98,11 +98,11 @@ def is_topic(topic: Column) -> Column:
 def with_properties(headers: Column, properties: Column) -> Column:
     """Replace the user properties in the headers, omitting any with a null name or value."""
     return F.concat(
-        F.filter(headers, lambda one: ~F.startswith(one["key"], F.lit(h.USER_PROPERTY))),
+        F.filter(headers, lambda header: ~F.startswith(header["key"], F.lit(h.USER_PROPERTY))),
         F.transform(
             F.filter(
                 F.coalesce(properties, F.array().cast(WRITABLE["user_properties"])),
-                lambda one: one["name"].isNotNull() & one["value"].isNotNull(),
+                lambda pair: pair["name"].isNotNull() & pair["value"].isNotNull(),
             ),
             user_property_header,
         ),

@@ -38,7 +38,9 @@ def attempted(before: DataFrame, after: DataFrame, changed: Collection[str]) -> 
                 rebuilt.filter(operator.condition())
             case "Join":
                 rebuilt.join(operator)
-    return rebuilt.output([one for one in members(analyzed(after).output()) if one.name() in changed])
+    return rebuilt.output(
+        [attribute for attribute in members(analyzed(after).output()) if attribute.name() in changed]
+    )
 
 
 class _Rebuilt:
@@ -56,9 +58,9 @@ class _Rebuilt:
         """The same, as aliases of their values."""
 
     def project(self, plan: Plan) -> None:
-        aliases = [one for one in members(plan.projectList()) if kind(one) == "Alias"]
+        aliases = [expression for expression in members(plan.projectList()) if kind(expression) == "Alias"]
         for alias, result in zip(
-            aliases, self._add(*(self._value(one.child()) for one in aliases)), strict=True
+            aliases, self._add(*(self._value(alias.child()) for alias in aliases)), strict=True
         ):
             value = analyzed(self._frame.select(value_of(result))).projectList().apply(0).child()
             self._attempts[alias.exprId().id()] = result

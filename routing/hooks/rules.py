@@ -69,8 +69,8 @@ def apply_rules(
     repeated = _repeat_for_rules(messages, conditions)
     attempted = repeated.select(SOURCE, _RULE, *(result.alias(name) for name, result in attempts.items()))
     # A generator of one row, because Spark would copy a plain projection into each later filter.
-    one = F.explode(F.array(F.coalesce(F.when(current["at"] == _NO_RULE, itself), *made)))
-    rows = attempted.select(one.alias("row")).where(F.col("row").isNotNull())
+    exploded = F.explode(F.array(F.coalesce(F.when(current["at"] == _NO_RULE, itself), *made)))
+    rows = attempted.select(exploded.alias("row")).where(F.col("row").isNotNull())
     is_made = F.col("partition") >= RULES
     kept = ~is_made | (
         F.coalesce(is_topic(F.col("topic")), F.lit(False)) & has_room(exact_guard, LARGEST_RECORD_BYTES)
@@ -99,7 +99,7 @@ def _repeat_for_rules(messages: DataFrame, conditions: dict[str, Column]) -> Dat
         entries.append(F.when(tested["value"] | tested["error"].isNotNull(), entry(at, tested["error"])))
     listed = messages.withColumns(conditions).withColumn(_RULE, F.array(*entries))
     # With a lambda, so that only one rule's output is in memory at a time (routing.pipeline).
-    return listed.withColumn(_RULE, F.explode(F.filter(_RULE, lambda one: one.isNotNull())))
+    return listed.withColumn(_RULE, F.explode(F.filter(_RULE, lambda made: made.isNotNull())))
 
 
 def _kafka_route(rule: Rule | None) -> Column:
@@ -151,15 +151,15 @@ def _parts(messages: DataFrame, rule: Rule) -> tuple[dict[str, Column], Column]:
         raise HooksError(f"{location}: a rule reads messages and nothing else; {_FORM}")
     selected = {}
     for expression in members(plan.projectList()):
-        one = column(spark, expression)
+        evaluated = column(spark, expression)
         try:
-            frame = messages.select(one)
+            frame = messages.select(evaluated)
         except PySparkException as error:
             raise HooksError(describe_error(location, error)) from None
         if len(frame.columns) != 1 or frame.columns[0] not in WRITABLE:
             raise HooksError(f"{location}: a rule selects {', '.join(WRITABLE)} and nothing else; {_FORM}")
         _validate(frame, location)
-        selected[frame.columns[0]] = one
+        selected[frame.columns[0]] = evaluated
     try:
         _validate(messages.where(condition), location)
     except PySparkException as error:

@@ -199,7 +199,9 @@ class RoutePartition:
 
 def _grouped(routes: pa.Table, lists: RecipientLists) -> pa.Table:
     filters = routes.group_by(["route_key", "shape", "kind"]).aggregate([("node", "list")])
-    targets = pa.array([list(lists.targets(one.values.to_pylist())) for one in filters["node_list"]])
+    targets = pa.array(
+        [list(lists.targets(node_lists.values.to_pylist())) for node_lists in filters["node_list"]]
+    )
     rows = filters.drop_columns("node_list").take(pc.list_parent_indices(targets))
     return rows.append_column("node", targets.flatten())
 

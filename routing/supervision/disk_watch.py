@@ -77,4 +77,4 @@ class DiskWatch(Collector):
 
 
 def _urgency(disk: DiskState) -> tuple[float, ...]:
-    return tuple(math.inf if one is None else one for one in (disk.full_in_s, disk.free_bytes))
+    return tuple(math.inf if amount is None else amount for amount in (disk.full_in_s, disk.free_bytes))

@@ -94,7 +94,7 @@ class HooksFile:
             replaced = (*hooks.replaced, ReplacedHooks(hooks.configuration, plan.source_ends or {}))
             hooks, self._accepted = Hooks(self._accepted, tuple(filter(self._still_loads, replaced))), None
         starts = [generation.starts or {}, *generation.paused.values()]
-        needed = tuple(one for one in hooks.replaced if any(map(one.applies_from, starts)))
+        needed = tuple(earlier for earlier in hooks.replaced if any(map(earlier.applies_from, starts)))
         self._hooks = replace(hooks, replaced=needed)
         if self.trials is not None:
             self.trials.prepare()

@@ -42,7 +42,9 @@ class QueueWatch:
                 for number in range(count)
             ]
             before, self._ends = self._ends, self._offsets.ends_of(partitions)
-            return any(self._has_routed(*one, before.get(one, end), end) for one, end in self._ends.items())
+            return any(
+                self._has_routed(*queue, before.get(queue, end), end) for queue, end in self._ends.items()
+            )
         except KafkaException:
             return False
 

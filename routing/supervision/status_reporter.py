@@ -92,7 +92,7 @@ def describe(
             quarantine=tuple(sorted(plan.quarantine)),
             missing=tuple(sorted(plan.missing)),
             paused_downlinks=tuple(
-                sorted(one for one in plan.generation.paused if one.startswith(removable))
+                sorted(topic for topic in plan.generation.paused if topic.startswith(removable))
             ),
             shapes=len(plan.shapes),
             routed=tuple(offset for _, offset in sorted((routed or {}).items())),

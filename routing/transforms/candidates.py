@@ -54,23 +54,23 @@ def _columns(shapes: frozenset[Shape]) -> _Columns:
         # Their keys are made after the generator, because an array would hold the topic once for each shape.
         nothing, shape = F.lit(None), F.col("shape")
         rows = F.concat(
-            F.transform("found", lambda one: F.struct(one.alias("one"), nothing.alias("shape"))),
+            F.transform("found", lambda route: F.struct(route.alias("route"), nothing.alias("shape"))),
             F.transform(
                 fitting_shapes(topic, levels, generic),
-                lambda one: F.struct(nothing.alias("one"), one.alias("shape")),
+                lambda shape: F.struct(nothing.alias("route"), shape.alias("shape")),
             ),
         )
-        generator, kind, node = F.inline(rows), F.col("one.kind"), F.col("one.node")
-        filter = F.when(shape.isNull(), F.col("one.filter")).otherwise(generic_candidate(levels, shape))
+        generator, kind, node = F.inline(rows), F.col("route.kind"), F.col("route.node")
+        filter = F.when(shape.isNull(), F.col("route.filter")).otherwise(generic_candidate(levels, shape))
     else:
         # The lambda only keeps the generator out of generated code, and is never evaluated.
         rows = F.when(F.size("found") > 0, F.col("found")).otherwise(
-            F.filter("found", lambda one: one.isNull())
+            F.filter("found", lambda route: route.isNull())
         )
         generator, kind = F.inline(rows).alias("filter", "hit_kind", "node"), F.col("hit_kind")
     unpacked = {"filter": filter, "route_key": F.when(node.isNull(), filter), "hit_kind": kind, "node": node}
     return _Columns(
-        F.split(topic, "/"), found, generator, [one.alias(name) for name, one in unpacked.items()]
+        F.split(topic, "/"), found, generator, [column.alias(name) for name, column in unpacked.items()]
     )
 
 

@@ -136,7 +136,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> None:
     context, worker, stopping = settings.context, settings.worker, threading.Event()
     integrations = [Integration(name, table, context, stopping) for name, table in tables.items()]
-    stats = [one.stats for one in integrations]
+    stats = [integration.stats for integration in integrations]
     registry = process_registry("integrations", worker=worker)
     registry.register(IntegrationCollector(stats))
     producer = new_best_effort_producer(context.kafka)
@@ -144,7 +144,7 @@ def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> Non
         _NAME,
         context.topics.states,
         lambda: producer,
-        lambda: [state_record.encode(one.record(worker, INTERVAL_SECONDS)) for one in stats],
+        lambda: [state_record.encode(statistics.record(worker, INTERVAL_SECONDS)) for statistics in stats],
     )
     with ExitStack() as stack:
         reporter.start()
@@ -154,13 +154,13 @@ def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> Non
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_: stopping.set())
         checks, live = (
-            {one.name: one.check for one in stats},
+            {statistics.name: statistics.check for statistics in stats},
             {"spark": CachedCheck(lambda: check_spark(spark))},
         )
         stack.enter_context(serving(registry, settings.telemetry.listen, checks, live))
         _run(spark, integrations, stopping)
-        for one in stats:  # after a crash they become unresponsive instead
-            one.has_stopped = True
+        for statistics in stats:  # after a crash they become unresponsive instead
+            statistics.has_stopped = True
 
 
 def _slot_settings(slots: int) -> SparkSettings:
@@ -173,8 +173,12 @@ def _slot_settings(slots: int) -> SparkSettings:
 
 
 def _run(spark: SparkSession, integrations: Sequence[Integration], stopping: threading.Event) -> None:
-    threads = [threading.Thread(target=one.run, args=[spark], daemon=True) for one in integrations]
-    threads += [threading.Thread(target=one.measure_backlog, daemon=True) for one in integrations]
+    threads = [
+        threading.Thread(target=integration.run, args=[spark], daemon=True) for integration in integrations
+    ]
+    threads += [
+        threading.Thread(target=integration.measure_backlog, daemon=True) for integration in integrations
+    ]
     for thread in threads:
         thread.start()
     try:
@@ -182,9 +186,11 @@ def _run(spark: SparkSession, integrations: Sequence[Integration], stopping: thr
         while not stopping.is_set():
             if failure := check_spark(spark):
                 raise SinkError(failure.reason)
-            if not is_announced and all(one.has_begun.is_set() for one in integrations):
+            if not is_announced and all(integration.has_begun.is_set() for integration in integrations):
                 is_announced = True
-                announce(STARTED, {one.stats.name: one.stats.state for one in integrations})
+                announce(
+                    STARTED, {integration.stats.name: integration.stats.state for integration in integrations}
+                )
             time.sleep(_WATCH_SECONDS)  # not `wait`, whose lock the signal handler needs
     except Exception:
         if not stopping.is_set():  # a signal to the process group also ends the JVM

@@ -83,7 +83,9 @@ def encode_for_inbox(records: DataFrame, name: str, table: FromKafka, limits: Li
     properties = F.array(header(_ID_PROPERTY, _id()))
     if table.headers:
         headers = known_headers(F.col("headers"))
-        copied = F.filter(headers, lambda one: one["key"].isin(*table.headers) & one["value"].isNotNull())
+        copied = F.filter(
+            headers, lambda header: header["key"].isin(*table.headers) & header["value"].isNotNull()
+        )
         properties = F.concat(properties, copied)
     messages = records.select(
         _render(table.mqtt_topic, _record_field).alias("topic"),

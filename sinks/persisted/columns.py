@@ -70,7 +70,7 @@ def read_columns(rows: pa.RecordBatch) -> tuple[Messages, Mentions]:
         pyarrow.ArrowInvalid: A client id, topic or filter is not UTF-8.
     """
     keys = rows.column("key").cast(pa.string()).fill_null("")
-    has_client, is_list = (_flags(pc.match_substring_regex(keys, one)) for one in (_NAME, _LIST))
+    has_client, is_list = (_flags(pc.match_substring_regex(keys, pattern)) for pattern in (_NAME, _LIST))
     parts = pc.split_pattern(keys, "\0")
     clients = _numbers(parts.flatten().dictionary_encode().indices)
     firsts = _numbers(parts.offsets)[:-1] + is_list  # a list begins with a separator, and ends with a number
@@ -116,7 +116,7 @@ def _mentions(rows: pa.RecordBatch, keys: _Keys) -> Mentions:
     is_received = _flags(pc.equal(header.field("value"), EventKind.RECEIVED.encode()))
     has_offsets = np.where(
         keys.is_list[at],
-        *(_flags(pc.match_substring_regex(values, one)) for one in (_LISTED_OFFSETS, _OFFSETS)),
+        *(_flags(pc.match_substring_regex(values, pattern)) for pattern in (_LISTED_OFFSETS, _OFFSETS)),
     )
     has_offsets &= _numbers(pc.count_substring(values, "],[").fill_null(0)) + 1 == keys.counts[at]
     is_valid = _flags(pc.equal(header.field("key"), EVENT)) & (is_acked | is_received) & has_offsets

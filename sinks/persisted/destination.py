@@ -158,7 +158,9 @@ class PersistedDestination(Destination):
         else:
             outcomes = run_on_workers(batch, work)
         for waits_left in reversed(range(_MOST_WAITS)):
-            if not (early := [one for one in outcomes if one["trouble"] == WriteFailure.TOO_EARLY]):
+            if not (
+                early := [outcome for outcome in outcomes if outcome["trouble"] == WriteFailure.TOO_EARLY]
+            ):
                 break
             for outcome in early:
                 outcome["trouble"] = None

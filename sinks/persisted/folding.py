@@ -151,20 +151,23 @@ class _Folding:
                 counters.messages += len(record)
                 if first.is_listed and self._smallest_body is None:  # its writer knows that the step is taken
                     self._smallest_body = Sharing().smallest_body
-                for one in record if self._finished else ():
-                    self._omit_if_finished(one.client_id, one.offset)
+                for listed in record if self._finished else ():
+                    self._omit_if_finished(listed.client_id, listed.offset)
             else:
                 fold.take_all(ahead.without_omitted(record))
         fold.skip_to(rows.column("offset")[-1].as_py() + 1)
 
     def _added(self) -> Iterator[Message]:
-        return (one for changes in self._fold.clients.values() for one in changes.added.values())
+        return (message for changes in self._fold.clients.values() for message in changes.added.values())
 
     def _is_full(self) -> bool:
         """Only pending changes count, so a long run of acknowledged messages is one chunk."""
-        pending = self._fold.clients = {name: one for name, one in self._fold.clients.items() if one}
+        pending = self._fold.clients = {name: client for name, client in self._fold.clients.items() if client}
         if (
-            sum(len(one.added) + len(one.deleted) + len(one.received) for one in pending.values())
+            sum(
+                len(message.added) + len(message.deleted) + len(message.received)
+                for message in pending.values()
+            )
             >= CHUNK_CHANGES
         ):
             return True
@@ -181,7 +184,7 @@ class _Folding:
         if fold.next_offset == (self.next_offset or 0):
             return True
         if (
-            sum(one.is_listed and one.offset >= self._recent_from for one in self._added())
+            sum(message.is_listed and message.offset >= self._recent_from for message in self._added())
             >= AWAITED_MESSAGES
         ):
             return False

@@ -83,4 +83,6 @@ class LookAhead(Iterator[pa.RecordBatch]):
 def _acked_in(rows: pa.RecordBatch) -> Iterator[Event]:
     for record in read_records(rows.filter(is_event(rows))):
         if isinstance(record, Sequence):
-            yield from (one for one in record if isinstance(one, Event) and one.kind is EventKind.ACKED)
+            yield from (
+                listed for listed in record if isinstance(listed, Event) and listed.kind is EventKind.ACKED
+            )

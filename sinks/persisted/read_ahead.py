@@ -81,4 +81,4 @@ def _events(records: Iterable[Message]) -> Iterator[Event]:
             decoded = decode_all(offset_of(record), record.key(), record.value(), headers)
         except RecordError:
             continue
-        yield from (one for one in decoded if isinstance(one, Event))
+        yield from (event for event in decoded if isinstance(event, Event))

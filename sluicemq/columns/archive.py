@@ -125,7 +125,9 @@ class Archive:
         if not attempts:
             return None
         latest = attempts[max(attempts)]
-        return {partition: min(one.get(partition, 0) for one in latest) for partition in latest[0]}
+        return {
+            partition: min(positions.get(partition, 0) for positions in latest) for partition in latest[0]
+        }
 
 
 def delta_table(path: str) -> str:

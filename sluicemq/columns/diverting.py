@@ -27,7 +27,9 @@ def diverted_record(key: Column, value: Column, headers: Column, limit: int, **n
     key = key.cast("binary")
     noted = [header(f"diverted-{name}", text) for name, text in notes.items()]
     # The producer fails on a header without a name.
-    headers = F.concat(F.filter(known_headers(headers), lambda one: is_utf8(one["key"])), F.array(*noted))
+    headers = F.concat(
+        F.filter(known_headers(headers), lambda header: is_utf8(header["key"])), F.array(*noted)
+    )
     whole = F.struct(key.alias("key"), value.alias("value"), headers.alias("headers"))
     cut = F.struct(
         F.substring(key, 1, _KEPT_BYTES).alias("key"),

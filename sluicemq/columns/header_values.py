@@ -40,12 +40,12 @@ def header_or(headers: Column, name: str, value: Column, default: object) -> Col
 
 def user_properties(headers: Column) -> Column:
     """The user properties in their order, an array of struct<name: string, value: string>; empty, never null."""
-    named = F.filter(headers, lambda one: F.startswith(one["key"], F.lit(h.USER_PROPERTY)))
+    named = F.filter(headers, lambda header: F.startswith(header["key"], F.lit(h.USER_PROPERTY)))
     start = len(h.USER_PROPERTY) + 1  # Spark counts from 1.
     return F.transform(
         named,
-        lambda one: F.struct(
-            F.substring(one["key"], start, 1 << 30).alias("name"), as_text(one["value"]).alias("value")
+        lambda header: F.struct(
+            F.substring(header["key"], start, 1 << 30).alias("name"), as_text(header["value"]).alias("value")
         ),
     )
 

@@ -35,8 +35,8 @@ def in_band_routes(headers: Column) -> Column:
     text = F.try_element_at(headers, F.lit(-1))["value"].cast("string")
     # Most messages match one new route. Cutting that out between its quotes costs a fraction of a JSON parser.
     fields = (F.substring_index(F.substring_index(text, '"', quotes), '"', -1) for quotes in (4, 8, 12))
-    one = F.array(F.struct(*fields)).cast(ROUTES_DDL)
-    routes = F.when(text.rlike(_ONE_PLAIN_ROUTE), one).otherwise(F.from_json(text, ROUTES_DDL))
+    single = F.array(F.struct(*fields)).cast(ROUTES_DDL)
+    routes = F.when(text.rlike(_ONE_PLAIN_ROUTE), single).otherwise(F.from_json(text, ROUTES_DDL))
     return F.when(has_routes(headers) & is_utf8(text), routes)
 
 
@@ -73,7 +73,7 @@ def header_bytes(headers: Column) -> Column:
         headers,
         F.lit(0).cast("bigint"),
         # Key and value each have a length prefix of up to five bytes.
-        lambda total, one: (
-            total + F.octet_length(one["key"]) + F.coalesce(F.octet_length(one["value"]), F.lit(0)) + 10
+        lambda total, header: (
+            total + F.octet_length(header["key"]) + F.coalesce(F.octet_length(header["value"]), F.lit(0)) + 10
         ),
     )

@@ -114,7 +114,7 @@ def message_headers(columns: list[str]) -> Column:
         *(header(name.replace("_", "-"), value) for name, value in zip(plain, values, strict=True))
     )
     if plain != ["qos", "retain"]:  # a lambda disables code generation
-        headers = F.filter(headers, lambda one: one["value"].isNotNull())
+        headers = F.filter(headers, lambda header: header["value"].isNotNull())
     if "user_properties" not in columns:
         return headers
     return F.concat(headers, F.transform("user_properties", user_property_header))

@@ -40,19 +40,25 @@ def select_messages(
     Raises:
         ValueError: An argument is invalid.
     """
-    parsed = [NamedFilter.parse(one) for one in ([filters] if isinstance(filters, str) else filters)]
+    parsed = [NamedFilter.parse(text) for text in ([filters] if isinstance(filters, str) else filters)]
     if not parsed:
         raise TopicError("no filter is given: use # for all messages")
-    for one in parsed:
-        if any(level.endswith("*") for level in one.filter.split("/")):
+    for pattern in parsed:
+        if any(level.endswith("*") for level in pattern.filter.split("/")):
             warnings.warn(
-                f"the * in {one.filter!r} matches only itself: MQTT's wildcards are + and #", stacklevel=3
+                f"the * in {pattern.filter!r} matches only itself: MQTT's wildcards are + and #", stacklevel=3
             )
     topic = F.col("topic")
-    messages = read_messages(records).where(reduce(operator.or_, (one.matches(topic) for one in parsed)))
+    messages = read_messages(records).where(
+        reduce(operator.or_, (pattern.matches(topic) for pattern in parsed))
+    )
     levels = {}
-    for name in dict.fromkeys(name for one in parsed for name in one.names):
-        found = (F.when(one.matches(topic), one.level(topic, name)) for one in parsed if name in one.names)
+    for name in dict.fromkeys(name for pattern in parsed for name in pattern.names):
+        found = (
+            F.when(pattern.matches(topic), pattern.level(topic, name))
+            for pattern in parsed
+            if name in pattern.names
+        )
         levels[name] = parsed[0].level(topic, name) if len(parsed) == 1 else F.coalesce(*found)
     taken = set(map(str.lower, levels))
     if len(taken) < len(levels):

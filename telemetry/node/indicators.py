@@ -76,4 +76,4 @@ def quota_indicators(counters: Counters, **kinds: ReadQuotas) -> Indicators:
 
 
 def _highest_ratio(read: ReadQuotas) -> float:
-    return max((one.ratio for one in read()), default=0.0)
+    return max((usage.ratio for usage in read()), default=0.0)

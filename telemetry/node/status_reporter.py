@@ -179,7 +179,9 @@ class StatusReporter:
             messages=rates,
             cpu_percent=cpu_percent,
             memory_bytes=resident_bytes(),
-            quotas=tuple(one for read in self._indicators.quotas for one in read() if one.is_nearly_full),
+            quotas=tuple(
+                usage for read in self._indicators.quotas for usage in read() if usage.is_nearly_full
+            ),
             failing=() if is_stopped else self._health.failing(),
             most_dropped=self._indicators.counters.ranking.top(
                 _EDGE_LISTED if state.role == EDGE else MAX_LISTED

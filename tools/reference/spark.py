@@ -45,7 +45,7 @@ def _section(value: Any) -> Iterator[str]:
 
 def _function(node: ast.FunctionDef) -> Iterator[str]:
     arguments = re.split(r", (?![^\[]*\])", ast.unparse(node.args).replace("=", " = "))
-    lines = "".join(f"    {one},\n" for one in arguments if one != "self")
+    lines = "".join(f"    {argument},\n" for argument in arguments if argument != "self")
     yield f"```text\n{node.name}(\n{lines}) -> {ast.unparse(node.returns or ast.Constant(None))}\n```"
     yield from _docstring(node)
 

@@ -21,6 +21,8 @@ def blocks() -> dict[str, str]:
     }
     rows = []
     for what, topics in needs.items():
-        compacted = sum(one.partitions for one in topics if "compact" in one.config.get("cleanup.policy", ""))
-        rows.append((what, *map(str, (len(topics), sum(one.partitions for one in topics), compacted))))
+        compacted = sum(
+            topic.partitions for topic in topics if "compact" in topic.config.get("cleanup.policy", "")
+        )
+        rows.append((what, *map(str, (len(topics), sum(topic.partitions for topic in topics), compacted))))
     return {"topics": table(_HEADER, rows)}

@@ -71,8 +71,10 @@ def list_blocked(
 ) -> Page[BlockModel]:
     """List blocked clients, including expired entries."""
     needle = search.casefold()
-    found = [one for one in services.blocked.list() if needle in f"{one.value}\n{one.reason}".casefold()]
-    items = [BlockModel.of(one) for one in found[offset : offset + limit]]
+    found = [
+        block for block in services.blocked.list() if needle in f"{block.value}\n{block.reason}".casefold()
+    ]
+    items = [BlockModel.of(block) for block in found[offset : offset + limit]]
     return Page(items=items, total=len(found))
 
 
@@ -98,9 +100,14 @@ def list_unauthorized(
     """List recently rejected clients, newest first."""
     needle = search.casefold()
     listed = [
-        UnauthorizedModel.model_validate(one, from_attributes=True) for one in services.unauthorized.list()
+        UnauthorizedModel.model_validate(client, from_attributes=True)
+        for client in services.unauthorized.list()
     ]
-    found = [one for one in listed if needle in f"{one.client_id}\n{one.username}\n{one.address}".casefold()]
+    found = [
+        client
+        for client in listed
+        if needle in f"{client.client_id}\n{client.username}\n{client.address}".casefold()
+    ]
     return page(found, offset, limit)
 
 

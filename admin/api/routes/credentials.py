@@ -72,10 +72,14 @@ def list_credentials(
     limit: Limit = 100,
 ) -> Page[CredentialsModel]:
     """List credentials, by name."""
-    listed = [CredentialsModel.of(one) for one in services.credentials.list()]
+    listed = [CredentialsModel.of(credentials) for credentials in services.credentials.list()]
     if tenant is not None:
         listed = [credentials for credentials in listed if credentials.mount_point == tenant.name]
-    return page([one for one in listed if one.contains(search)] if search else listed, offset, limit)
+    return page(
+        [credentials for credentials in listed if credentials.contains(search)] if search else listed,
+        offset,
+        limit,
+    )
 
 
 @router.post("/credentials", status_code=HTTPStatus.CREATED)

@@ -91,7 +91,8 @@ def list_dead_letters(
 ) -> DeadLettersModel:
     """List an integration's dead letters with their reasons. They stay after a resend, until Kafka's retention ends."""
     found = [
-        DeadLetterModel.of(one) for one in islice(cluster.dead_letters(name).newest_before(before), limit + 1)
+        DeadLetterModel.of(letter)
+        for letter in islice(cluster.dead_letters(name).newest_before(before), limit + 1)
     ]
     return DeadLettersModel(
         items=found[:limit], next_before=found[limit - 1].offset if found[limit:] else None

@@ -183,7 +183,7 @@ def show_statistics(
         by_node: dict[str, list[tuple[int, int, int]]] = {}
         for point in store.points(name, from_ms, to_ms, seconds * 1000, node):
             by_node.setdefault(point.node, []).append((point.at_ms, point.value, point.increase))
-        series += [Series(node=one, counter=name, points=points) for one, points in by_node.items()]
+        series += [Series(node=node_id, counter=name, points=points) for node_id, points in by_node.items()]
     return Statistics(from_ms=from_ms, to_ms=to_ms, step_ms=seconds * 1000, series=series)
 
 

@@ -55,7 +55,7 @@ def log_in(given: LoginRequest, request: Request, response: Response, services: 
     if user is None:
         services.attempts.note_failure(given.name, address)
         # An unknown name may be a password that was typed into the wrong field.
-        is_known = any(one.name == given.name for one in services.users.list())
+        is_known = any(known_user.name == given.name for known_user in services.users.list())
         record(request, given.name if is_known else UNKNOWN_USER, "failed login", "Failed to log in", {})
         raise ProblemError(HTTPStatus.UNAUTHORIZED, _rejection(services))
     token = services.logins.open(user.name, LOGIN_SECONDS)

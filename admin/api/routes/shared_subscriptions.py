@@ -70,8 +70,8 @@ def list_entities(
 ) -> Page[EntityModel]:
     """List the shared-subscription topics found in Kafka or in the database."""
     with _entities(services, cluster) as entities:
-        found = [EntityModel.of(one) for one in entities.list()]
-    return page([one for one in found if one.contains(search)], offset, limit)
+        found = [EntityModel.of(entity) for entity in entities.list()]
+    return page([entity for entity in found if entity.contains(search)], offset, limit)
 
 
 @router.post("", status_code=HTTPStatus.CREATED)

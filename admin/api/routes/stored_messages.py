@@ -88,7 +88,7 @@ def list_stored_messages(
         first_offset=page.first_offset,
         last_offset=page.last_offset,
         next_offset=page.messages[-1].offset + 1 if page.messages else from_offset,
-        items=[StoredMessageModel.of(one) for one in page.messages],
+        items=[StoredMessageModel.of(message) for message in page.messages],
     )
 
 

@@ -47,7 +47,7 @@ def list_subscriptions(
     query = SubscriptionQuery(search, wanted, topic, share_group, node, sort, descending, client_id, tenant)
     with clients.view.reading() as view:
         total, found = view.subscriptions.find(query, offset, limit)
-    return Page(total=total, items=[SubscriptionModel.of(one) for one in found])
+    return Page(total=total, items=[SubscriptionModel.of(subscription) for subscription in found])
 
 
 @router.get("/share-groups")
@@ -76,7 +76,7 @@ def list_subscriptions_of_client(
         if view.sessions.get(client_id) is None:
             raise NotFoundError(f"client {client_id!r} has no session")
         found = view.subscriptions.of_client(client_id)
-    return page([SubscriptionModel.of(one) for one in found], offset, limit)
+    return page([SubscriptionModel.of(subscription) for subscription in found], offset, limit)
 
 
 @router.put("/client/subscriptions")

@@ -75,7 +75,9 @@ def _dead_letters(row: Row) -> Cell:
 def _state(row: Row) -> Cell:
     if ended := _ENDED.get(row["state"]):
         return Cell(ended, tone="bad", note=f"for {duration(row['seen_ms_ago'] / 1000)}")
-    refused = f"refused: {listed([one['name'] for one in row['refused']])}" if row["refused"] else None
+    refused = (
+        f"refused: {listed([refusal['name'] for refusal in row['refused']])}" if row["refused"] else None
+    )
     return Cell(row["state"].capitalize(), tone=_TONES.get(row["state"], "warn"), note=refused)
 
 

@@ -46,7 +46,10 @@ def _difference(row: Row) -> Cell:
         return Cell("OK", tone="good")
     if row["partitions"] == 0:
         return Cell("Missing", tone="bad", note="Run `sluicemq topics create`")
-    items = [f"{one['setting']}: {one['found']} instead of {one['wanted']}" for one in row["differences"]]
+    items = [
+        f"{difference['setting']}: {difference['found']} instead of {difference['wanted']}"
+        for difference in row["differences"]
+    ]
     return Cell("Differs", tone="bad", note="; ".join(items))
 
 
@@ -109,12 +112,13 @@ def _lag(row: Row) -> str:
 
 def _partitions(row: Row) -> None:
     items: list[tuple[str, Cell | str]] = [
-        (f"{one['topic']} {one['partition']}", _progress(one)) for one in row["partitions"]
+        (f"{partition['topic']} {partition['partition']}", _progress(partition))
+        for partition in row["partitions"]
     ]
     _dialog(f"Partitions of {row['name']}", items)
 
 
-def _progress(one: Row) -> str:
-    if one["offset"] is None or one["lag"] is None:
+def _progress(partition: Row) -> str:
+    if partition["offset"] is None or partition["lag"] is None:
         return "nothing read yet"
-    return f"offset {one['offset']:,} of {one['end']:,}, {counted(one['lag'], 'record')} behind"
+    return f"offset {partition['offset']:,} of {partition['end']:,}, {counted(partition['lag'], 'record')} behind"

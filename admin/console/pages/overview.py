@@ -156,7 +156,7 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
     else:
         figures.set("latency", f"{router['latency_p50_ms']:.1f} ms", f"p99 {router['latency_p99_ms']:.1f} ms")
     state, _ = router_state(router)
-    standbys = sum(one["state"] == "standby" for one in found["routers"])
+    standbys = sum(router["state"] == "standby" for router in found["routers"])
     figures.set("router", state, counted(standbys, "standby") if standbys else "no standby")
 
 
@@ -170,17 +170,20 @@ def _show_drops(card: ui.element, drops: Sequence[dict[str, Any]], most: Sequenc
     with card:
         heading(2, "Dropped since each component started")
         facts(
-            (one["description"], Cell(amount(one["reason"], one["count"]), note=listed(list(one["by_name"]))))
-            for one in drops
+            (
+                reason["description"],
+                Cell(amount(reason["reason"], reason["count"]), note=listed(list(reason["by_name"]))),
+            )
+            for reason in drops
         )
         if most:
             heading(2, "Clients and share groups with the most drops").style("margin-top: 16px")
             facts(map(_most_dropped, most))
 
 
-def _most_dropped(one: dict[str, Any]) -> tuple[str, Cell]:
-    note = f"{amount(one['reason'], one['count'])} dropped, last at {timestamp(one['last_at_ms'])}"
-    return one["description"], Cell(printable(one["name"]), note=note, mono=True)
+def _most_dropped(drops: dict[str, Any]) -> tuple[str, Cell]:
+    note = f"{amount(drops['reason'], drops['count'])} dropped, last at {timestamp(drops['last_at_ms'])}"
+    return drops["description"], Cell(printable(drops["name"]), note=note, mono=True)
 
 
 def _options(name: str, samples: Sequence[dict[str, Any]]) -> dict[str, Any]:

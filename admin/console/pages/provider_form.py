@@ -40,14 +40,14 @@ class ProviderForm:
         label = name.replace("_", " ").capitalize()
         hint = schema.get("description", "")
         value = self._row["settings"].get(name, schema.get("default"))
-        kinds = {schema.get("type")} | {one.get("type") for one in schema.get("anyOf", ())}
+        kinds = {schema.get("type")} | {alternative.get("type") for alternative in schema.get("anyOf", ())}
         if schema.get("x-secret"):
             self._secrets.add(name)
             is_there = self._row["secrets"].get(name)
             secret = lines_field(label, hint=_KEPT if is_there else hint, rows=2)
             return lambda: typed(secret.value)
         if choices := schema.get("enum"):
-            chosen = choice_field(label, {one: one for one in choices}, value, hint=hint)
+            chosen = choice_field(label, {choice: choice for choice in choices}, value, hint=hint)
             return lambda: chosen.value
         if "boolean" in kinds:
             ticked = ui.checkbox(label, value=bool(value))

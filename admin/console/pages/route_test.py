@@ -93,8 +93,10 @@ async def _show(view: View, found: dict[str, Any]) -> None:
         heading(2, f"Share group {group['group']} of {group['filter']}")
         ui.label(f"One member receives it, chosen by {group['strategy'].replace('_', ' ')}.").classes("soft")
         await _receivers(view, group["members"])
-    for one in found["left_out"]:
-        notice(f"{one['client_id']} ({one['filter']}) is excluded: {_WHY.get(one['why'], one['why'])}.")
+    for excluded in found["left_out"]:
+        notice(
+            f"{excluded['client_id']} ({excluded['filter']}) is excluded: {_WHY.get(excluded['why'], excluded['why'])}."
+        )
 
 
 def _summary(found: dict[str, Any]) -> str:

@@ -100,14 +100,19 @@ def _show_router(found: dict[str, Any]) -> None:
                     ("Filter shapes", "" if found["shapes"] is None else str(found["shapes"])),
                     ("Version", found["version"] or ""),
                     ("Started", timestamp(found["started_at_ms"])),
-                    ("Quarantined topics", listed([str(one) for one in found["quarantine"]])),
-                    ("Missing Kafka topics", listed([str(one) for one in found["missing"]])),
+                    ("Quarantined topics", listed([str(topic) for topic in found["quarantine"]])),
+                    ("Missing Kafka topics", listed([str(topic) for topic in found["missing"]])),
                 ]
             )
         with ui.element("section").classes("card"):
             heading(2, "Route table")
             ui.label("The router's offset in each partition of the subscription log.").classes("soft")
-            facts([(f"Partition {one['partition']}", _table_version(one)) for one in found["table"]])
+            facts(
+                [
+                    (f"Partition {partition['partition']}", _table_version(partition))
+                    for partition in found["table"]
+                ]
+            )
 
 
 def _generation(found: dict[str, Any], now_ms: int) -> Cell:
@@ -134,8 +139,12 @@ def _rollovers(found: dict[str, Any]) -> str | None:
     )
 
 
-def _table_version(one: dict[str, Any]) -> str:
-    if one["version"] is None or one["end"] is None:
+def _table_version(partition: dict[str, Any]) -> str:
+    if partition["version"] is None or partition["end"] is None:
         return "unknown"
-    behind = one["end"] - one["version"]
-    return f"{one['version']:,} of {one['end']:,}" if behind > 0 else f"{one['end']:,} (up to date)"
+    behind = partition["end"] - partition["version"]
+    return (
+        f"{partition['version']:,} of {partition['end']:,}"
+        if behind > 0
+        else f"{partition['end']:,} (up to date)"
+    )

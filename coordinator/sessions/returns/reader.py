@@ -69,9 +69,11 @@ class QueueReader:
             return portion
         with closing(self._of_application(read)) as queue:
             portion = _portion(read, queue)
-        groups = set(filter(self._has_topic, {one.filter for one in portion.returned}))
-        portion.without_topic = tuple(one.filter for one in portion.returned if one.filter not in groups)
-        portion.returned = [one for one in portion.returned if one.filter in groups]
+        groups = set(filter(self._has_topic, {message.filter for message in portion.returned}))
+        portion.without_topic = tuple(
+            message.filter for message in portion.returned if message.filter not in groups
+        )
+        portion.returned = [message for message in portion.returned if message.filter in groups]
         return portion
 
     def _of_device(self, read: Read, backlogs: Backlogs) -> Portion:

@@ -261,7 +261,9 @@ class ShareReturns:
             return None
         groups = self._groups(client_id)
         kept = frozenset(
-            one.filter for one in groups if not has_taker(client_id, one.filter, session.client_type)
+            subscription.filter
+            for subscription in groups
+            if not has_taker(client_id, subscription.filter, session.client_type)
         )
         if len(kept) == len(groups) and not session.has_left_group:
             self._wait(client_id, kept)
@@ -350,12 +352,16 @@ class ShareReturns:
         self._alone[client_id], self._groups_version = groups, None
 
     def _groups(self, client_id: str) -> list[Subscription]:
-        return [one for one in self._subscriptions.get(client_id, {}).values() if is_group(one.filter)]
+        return [
+            subscription
+            for subscription in self._subscriptions.get(client_id, {}).values()
+            if is_group(subscription.filter)
+        ]
 
     def _below_qos_2(self, client_id: str) -> tuple[str, ...]:
         if self._sessions[client_id].has_lowered_qos:
             return ()
-        return tuple(one.filter for one in self._groups(client_id) if one.qos < 2)
+        return tuple(subscription.filter for subscription in self._groups(client_id) if subscription.qos < 2)
 
     def _store_progress(self, client_id: str, progress: Progress) -> Store:
         self._progress[client_id] = progress

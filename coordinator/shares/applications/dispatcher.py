@@ -104,8 +104,10 @@ class GroupDispatcher(GroupRole[GroupPartition]):
                 for message in _take(partition, batch.records[partition.number])
             ]
             offsets = [
-                TopicPartition(self._topic, one.number, one.next_offset, one.deduplication.to_text())
-                for one in partitions
+                TopicPartition(
+                    self._topic, partition.number, partition.next_offset, partition.deduplication.to_text()
+                )
+                for partition in partitions
             ]
 
             def write(transaction: Transaction) -> None:
@@ -124,15 +126,17 @@ class GroupDispatcher(GroupRole[GroupPartition]):
         """The members whose Kafka topics are available, with those topics (I11). Without one, the messages wait."""
         topics, properties = self._context.topics, self._context.application_properties
         needed = {
-            one: (
-                topics.of_application(one.client_id, properties),
-                node_topic(topics, one.node, KafkaTopics.share_downlink),
+            member: (
+                topics.of_application(member.client_id, properties),
+                node_topic(topics, member.node, KafkaTopics.share_downlink),
             )
-            for one in members
+            for member in members
         }
         unavailable = self._context.destinations.unavailable(chain.from_iterable(needed.values()))
         if reachable := {
-            one: its for one, its in needed.items() if not any(topic.name in unavailable for topic in its)
+            member: its
+            for member, its in needed.items()
+            if not any(topic.name in unavailable for topic in its)
         }:
             return reachable
         raise KafkaNotReadyError(f"No member's Kafka topic is available, such as {min(unavailable)}")

@@ -103,7 +103,7 @@ class StartOffsets:
 
     def _has_offsets(self, consumer: Consumer, topic: str, partitions: int) -> bool:
         found = committed_offsets(consumer, topic, range(partitions), self._patience)
-        return any(one.offset >= 0 for one in found)
+        return any(position.offset >= 0 for position in found)
 
     @property
     def _patience(self) -> float:

@@ -99,7 +99,9 @@ class Authenticator:
         if len(self._pending) >= self._entry.most_at_a_time:
             # The clients of a provider that hangs must not use up the room of the others.
             waiting = (
-                one for one in self._pending if one.outside_waits and one.core.state is not State.CLOSED
+                pending
+                for pending in self._pending
+                if pending.outside_waits and pending.core.state is not State.CLOSED
             )
             leaving = next(waiting, connection)
             leaving.turn_away()

@@ -40,15 +40,15 @@ class CleanQueues:
 
     def _check(self) -> None:
         holders = [
-            one
-            for one in self._connections
-            if not one.is_persistent
-            and one.core.state is State.CONNECTED
-            and (one.core.in_flight or one.core.queued)
+            connection
+            for connection in self._connections
+            if not connection.is_persistent
+            and connection.core.state is State.CONNECTED
+            and (connection.core.in_flight or connection.core.queued)
         ]
         kept: set[OutgoingMessage] = set()
         room = self._max_bytes
-        for connection in sorted(holders, key=lambda one: _size(_messages(one))):
+        for connection in sorted(holders, key=lambda holder: _size(_messages(holder))):
             further = _messages(connection) - kept
             if (size := _size(further)) <= room:
                 kept |= further
@@ -69,4 +69,4 @@ def _messages(connection: Connection) -> set[OutgoingMessage]:
 
 
 def _size(messages: set[OutgoingMessage]) -> int:
-    return sum(one.size for one in messages) + _OVERHEAD * len(messages)
+    return sum(message.size for message in messages) + _OVERHEAD * len(messages)

@@ -203,12 +203,12 @@ class Fanout:
             elif matching:
                 several[client_id] = ()  # skip it in the records of its other filters
                 is_own = client_id == record.client_id
-                one = together(matching, route.partition, route.offset, is_own=is_own)
-                if one is None:
+                merged = together(matching, route.partition, route.offset, is_own=is_own)
+                if merged is None:
                     continue
-                if one.subscription.qos < record.qos and not connection.is_persistent:
-                    one = at_highest_qos(one, matching, is_own=is_own)
-                self._deliver(connection, one.subscription, route, record, outgoing, one.identifiers)
+                if merged.subscription.qos < record.qos and not connection.is_persistent:
+                    merged = at_highest_qos(merged, matching, is_own=is_own)
+                self._deliver(connection, merged.subscription, route, record, outgoing, merged.identifiers)
 
     def _take_shared(self, route: Route, value: bytes | None, headers: RecordHeaders) -> None:
         """For one member of a group."""
@@ -253,9 +253,11 @@ class Fanout:
                 earlier = history.applicable(
                     route, self._headers, current, is_own=is_own, path=DeliveryPath.DOWNLINK
                 )
-                if (one := together(earlier.values(), route.partition, route.offset, is_own=is_own)) is None:
+                if (
+                    merged := together(earlier.values(), route.partition, route.offset, is_own=is_own)
+                ) is None:
                     return
-                subscription, ids = one
+                subscription, ids = merged
             if subscription.qos:
                 return  # the session's log delivers it
         qos = record.qos if record.qos < subscription.qos else subscription.qos  # `min` is a call

@@ -108,7 +108,7 @@ class LargeWrites:
     def _watch(self) -> None:
         if self._waiting and not self._is_watching:
             self._is_watching = True
-            before = {one: self._progress(one) for one in self._granted}
+            before = {connection: self._progress(connection) for connection in self._granted}
             self._loop.call_later(_STALL, self._end_stalls, before)
 
     def _progress(self, connection: Connection) -> Hashable:

@@ -105,7 +105,7 @@ class PersistentSessions:
     ) -> None:
         # A share group writes to its members' topics, and a session without progress begins at its topic's end.
         needs_topic = granted.application is None or any(
-            is_group(one.filter) for one in granted.subscriptions
+            is_group(subscription.filter) for subscription in granted.subscriptions
         )
         starts: list[Start] = []
 
@@ -151,9 +151,11 @@ class PersistentSessions:
 def _has_used_qos_2(granted: Granted) -> bool:
     """Only such a client is sure to answer a PUBREL."""
     earlier = (
-        one for change in (granted.history.changes if granted.history else ()) for one in change.before
+        subscription
+        for change in (granted.history.changes if granted.history else ())
+        for subscription in change.before
     )
-    return any(one.qos == 2 for one in (*granted.subscriptions, *earlier))
+    return any(subscription.qos == 2 for subscription in (*granted.subscriptions, *earlier))
 
 
 def _is_open(connection: Connection) -> bool:

@@ -66,7 +66,7 @@ class Requeuing:
             (due if self._is_due(message) else unsent).append(message)
         for start in range(0, len(due), MOST_DECLINED):
             some = due[start : start + MOST_DECLINED]
-            event = SharesDeclined(self._connection.id, tuple(one.offset for one in some))
+            event = SharesDeclined(self._connection.id, tuple(message.offset for message in some))
             self.pending.update(event.offsets)
             self._events.send(self._connection.client_id, event, partial(self._written, unsent, some))
 
@@ -78,7 +78,7 @@ class Requeuing:
     def _written(self, unsent: deque[Message], messages: Sequence[Message], result: Result) -> None:
         if result == FENCED:  # the connection is about to end
             return
-        self.pending.difference_update(one.offset for one in messages)
+        self.pending.difference_update(message.offset for message in messages)
         if result.error is not None:  # the client gets them after all
             for message in messages:
                 insort(unsent, message, key=attrgetter("offset"))

@@ -327,7 +327,10 @@ def _as_routed(
     # already has at most the QoS of its SUBSCRIBE.
     if message.is_copy or (was_sent and message.is_shared):
         earlier = history.highest_qos(message.filter)
-        return {filter: replace(one, qos=max(one.qos, earlier)) for filter, one in current.items()}
+        return {
+            filter: replace(subscription, qos=max(subscription.qos, earlier))
+            for filter, subscription in current.items()
+        }
     if message.is_shared:
         return current
     route = Route(message.source_partition, message.source_offset, message.topic, message.filter)
@@ -339,7 +342,9 @@ def _merged(
 ) -> tuple[Subscription, tuple[int, ...]] | None:
     """`together`, which takes several times as long when there is nothing to merge or exclude."""
     if len(matching) == 1 and not is_own:
-        [one] = matching.values()
-        if not one.is_newer_than(message.source_partition, message.source_offset):
-            return one, () if one.subscription_id is None else (one.subscription_id,)
+        [subscription] = matching.values()
+        if not subscription.is_newer_than(message.source_partition, message.source_offset):
+            return subscription, () if subscription.subscription_id is None else (
+                subscription.subscription_id,
+            )
     return together(matching.values(), message.source_partition, message.source_offset, is_own=is_own)

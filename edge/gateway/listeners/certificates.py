@@ -79,7 +79,7 @@ class Certificates:
         """The expiries of `CertificateFiles.public`, in Unix time. What cannot be used counts as expired."""
         now = time.time()
         found = {
-            name: min((one.expires_at(now) for one in validities), default=math.inf)
+            name: min((validity.expires_at(now) for validity in validities), default=math.inf)
             for name, validities in self._validities.items()
         }
         return {name: at for name, at in found.items() if at < math.inf}
@@ -94,7 +94,9 @@ class Certificates:
         except CertificateFilesError as error:
             log.warning("Keeping the previous certificate files: %s", error)
             return False
-        before, after = ({one.what for one in each.get("crl", ())} for each in (self._validities, validities))
+        before, after = (
+            {validity.what for validity in each.get("crl", ())} for each in (self._validities, validities)
+        )
         for what in sorted(before - after):
             log.warning(
                 "The %s listener no longer has %s, and rejects that CA's clients", self._listener, what
@@ -114,23 +116,25 @@ class Certificates:
         now = time.time()
         for name, new in validities.items():
             old = self._validities[name]
-            usable = {one.what for one in old} - {one.what for one in old if one.problem(now)}
-            unusable = [one for one in new if one.problem(now)]
-            for one in unusable:
-                if one.what in usable or (usable and len(unusable) == len(new)):
+            usable = {validity.what for validity in old} - {
+                validity.what for validity in old if validity.problem(now)
+            }
+            unusable = [validity for validity in new if validity.problem(now)]
+            for validity in unusable:
+                if validity.what in usable or (usable and len(unusable) == len(new)):
                     ends = (each.expires_at(now) for each in old if each.what in usable)
-                    self._retry_at = min(one.next_start(now), *ends)
-                    raise CertificateFilesError(self._problem(name, one, now))
+                    self._retry_at = min(validity.next_start(now), *ends)
+                    raise CertificateFilesError(self._problem(name, validity, now))
 
     def _warn_of_problems(self) -> None:
         now = time.time()
         for name, validities in self._validities.items():
-            for one in validities:
-                if one.problem(now):
-                    log.warning("%s", self._problem(name, one, now))
+            for validity in validities:
+                if validity.problem(now):
+                    log.warning("%s", self._problem(name, validity, now))
 
-    def _problem(self, name: str, one: Validity, now: float) -> str:
-        return f"In the {self._listener} listener's file {self._files.public[name]}, {one.problem(now)}."
+    def _problem(self, name: str, validity: Validity, now: float) -> str:
+        return f"In the {self._listener} listener's file {self._files.public[name]}, {validity.problem(now)}."
 
     def _fingerprint(self) -> list[tuple[int, ...] | None]:
         """A fingerprint of the files' state."""
@@ -165,9 +169,9 @@ def _inspect(listener: str, files: CertificateFiles, context: ssl.SSLContext) ->
 
 def _by_subject(certificates: Iterable[Certificate]) -> list[Validity]:
     periods: dict[str, list[tuple[float, float]]] = {}
-    for one in certificates:
-        period = one.not_valid_before_utc.timestamp(), one.not_valid_after_utc.timestamp()
-        periods.setdefault(f"the certificate {one.subject.rfc4514_string()!r}", []).append(period)
+    for certificate in certificates:
+        period = certificate.not_valid_before_utc.timestamp(), certificate.not_valid_after_utc.timestamp()
+        periods.setdefault(f"the certificate {certificate.subject.rfc4514_string()!r}", []).append(period)
     return [Validity(what, found) for what, found in periods.items()]
 
 

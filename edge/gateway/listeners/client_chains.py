@@ -42,8 +42,8 @@ class ClientChains:
         self._authorities, self._revocations = authorities, revocations
         self._verified: OrderedDict[bytes, tuple[float, _Issuers]] = OrderedDict()
         self._issuers = lru_cache(_CACHED_CHAINS)(self._completed)
-        names = {one.subject for one in authorities}
-        self._lacks_a_root = any(one.issuer not in names for one in authorities)
+        names = {authority.subject for authority in authorities}
+        self._lacks_a_root = any(authority.issuer not in names for authority in authorities)
 
     def install(self, context: ssl.SSLContext) -> None:
         """Check each handshake of the context, and give `peer_chain` the whole chain."""
@@ -66,11 +66,11 @@ class ClientChains:
         issuers = (
             self._resumed(connection, key, now) if connection.session_reused else self._issuers(chain[1:])
         )
-        for one in issuers.certificates:
-            if self._revocations.is_revoked(one, now):
-                raise _rejected(f"the CA {one.subject.rfc4514_string()!r} is revoked")
-            if one.not_valid_after_utc.timestamp() < now:
-                raise _rejected(f"the CA {one.subject.rfc4514_string()!r} has expired")
+        for issuer in issuers.certificates:
+            if self._revocations.is_revoked(issuer, now):
+                raise _rejected(f"the CA {issuer.subject.rfc4514_string()!r} is revoked")
+            if issuer.not_valid_after_utc.timestamp() < now:
+                raise _rejected(f"the CA {issuer.subject.rfc4514_string()!r} has expired")
         if not connection.session_reused and connection.version() == "TLSv1.2":
             self._remember(key, issuers, now)
         return (chain[0], *issuers.der)
@@ -82,7 +82,9 @@ class ClientChains:
         if ssl.cert_time_to_seconds(cast(dict[str, str], connection.getpeercert())["notAfter"]) < now:
             raise _rejected("the resumed session's certificate has expired")
         direct = issuers.certificates[:1]
-        if any(self._revocations.unchanged_until(one.subject, verified_at) <= now for one in direct):
+        if any(
+            self._revocations.unchanged_until(authority.subject, verified_at) <= now for authority in direct
+        ):
             raise _rejected("the resumed session's revocation list is out of date")
         return issuers
 
@@ -98,9 +100,9 @@ class ClientChains:
 
     def _completed(self, der: tuple[bytes, ...]) -> _Issuers:
         certificates = []
-        for position, one in enumerate(der, 1):
+        for position, encoded in enumerate(der, 1):
             try:
-                certificate = x509.load_der_x509_certificate(one)
+                certificate = x509.load_der_x509_certificate(encoded)
                 _ = certificate.issuer, certificate.subject  # these are parsed on first use
             except UNREADABLE:
                 if position < len(der) and self._revocations.validities:
@@ -114,12 +116,14 @@ class ClientChains:
         return _Issuers(der, certificates)
 
     def _above(self, chain: Sequence[x509.Certificate]) -> x509.Certificate | None:
-        names = {one.subject for one in chain}
-        for one in sorted(self._authorities, key=lambda one: one.not_valid_after_utc, reverse=True):
-            if one.subject not in names:
+        names = {certificate.subject for certificate in chain}
+        for authority in sorted(
+            self._authorities, key=lambda authority: authority.not_valid_after_utc, reverse=True
+        ):
+            if authority.subject not in names:
                 with suppress(ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
-                    chain[-1].verify_directly_issued_by(one)
-                    return one
+                    chain[-1].verify_directly_issued_by(authority)
+                    return authority
         return None
 
 

@@ -59,7 +59,9 @@ class Listeners:
         """The secure WebSocket listener's address."""
         certificates = config.load_certificates()
         self._certificates = list(certificates.values())
-        self.expiries = ExpiryCollector(lambda: {name: one.expiries for name, one in certificates.items()})
+        self.expiries = ExpiryCollector(
+            lambda: {name: loaded.expiries for name, loaded in certificates.items()}
+        )
         self._rates = rates
         self._guards_of_tcp = self._guards("tcp", config.tcp_proxied, config.tcp_max_connections)
         self._guards_of_websocket = self._guards("ws", config.ws_proxied, config.ws_max_connections)

@@ -52,8 +52,10 @@ class LastSent:
 
     def __init__(self, stored: Iterable[SentValue] = ()) -> None:
         self._sent = {
-            one.topic: _Sent(one.partition, one.live, dict(one.copies), one.at_ms, publisher=one.publisher)
-            for one in stored
+            value.topic: _Sent(
+                value.partition, value.live, dict(value.copies), value.at_ms, publisher=value.publisher
+            )
+            for value in stored
         }
         self._subscribes = 0
         self._repeated: dict[str, tuple[int, Callable[[str], None]]] = {}

@@ -51,16 +51,16 @@ class Subscription:
     """As in its records. It has no effect after the SUBSCRIBE, so another value is no change to delivery."""
 
     @classmethod
-    def of(cls, one: session_event.Subscription) -> Subscription:
+    def of(cls, stored: session_event.Subscription) -> Subscription:
         """The options of a session's subscription."""
         return cls(
-            one.qos,
-            one.no_local,
-            one.retain_as_published,
-            one.subscription_id,
-            _shared(one.floors),
-            one.by_administrator,
-            one.retain_handling,
+            stored.qos,
+            stored.no_local,
+            stored.retain_as_published,
+            stored.subscription_id,
+            _shared(stored.floors),
+            stored.by_administrator,
+            stored.retain_handling,
         )
 
     def stored(self, filter: str) -> session_event.Subscription:
@@ -173,9 +173,9 @@ class LocalSubscriptions(Generic[Subscriber]):
         """
         filters = (filter,) if topic is None or is_group(filter) else self.matching(topic)
         found = {}
-        for one in filters:
-            if (subscription := self.holders(one).get(subscriber)) is not None:
-                found[one] = subscription
+        for matched in filters:
+            if (subscription := self.holders(matched).get(subscriber)) is not None:
+                found[matched] = subscription
         return found
 
     def _index(self, filter: str, change: int) -> None:

@@ -42,13 +42,13 @@ def together(
         None if each is newer than the message, or excludes it by No Local.
     """
     qos, as_published, identifiers = -1, False, []
-    for one in matching:
-        if (is_own and one.no_local) or one.is_newer_than(partition, offset):  # [MQTT-3.8.3-3]
+    for candidate in matching:
+        if (is_own and candidate.no_local) or candidate.is_newer_than(partition, offset):  # [MQTT-3.8.3-3]
             continue
-        qos = max(qos, one.qos)
-        as_published |= one.retain_as_published
-        if one.subscription_id is not None:
-            identifiers.append(one.subscription_id)
+        qos = max(qos, candidate.qos)
+        as_published |= candidate.retain_as_published
+        if candidate.subscription_id is not None:
+            identifiers.append(candidate.subscription_id)
     if qos < 0:
         return None
     return MergedSubscription(_MERGED[qos][as_published], tuple(identifiers))
@@ -61,7 +61,7 @@ def at_highest_qos(
 
     A persistent session's `SubscriptionHistory` restores their earlier QoS instead.
     """
-    qos = max(one.qos for one in matching if not (is_own and one.no_local))
+    qos = max(candidate.qos for candidate in matching if not (is_own and candidate.no_local))
     return MergedSubscription(_MERGED[qos][merged.subscription.retain_as_published], merged.identifiers)
 
 
@@ -102,7 +102,7 @@ class Overlaps(Generic[Subscriber]):
         """A session that resumed between two records of a message would get it with each of the rest."""
         by_filter = [self._local.holders(filter) for filter in self._local.matching(route.topic)]
         for client_id, matching in self._several(by_filter).items():
-            if sum(not one.is_newer_than(route.partition, route.offset) for one in matching) > 1:
+            if sum(not candidate.is_newer_than(route.partition, route.offset) for candidate in matching) > 1:
                 several.setdefault(client_id, _SERVED)
 
     def _several(
@@ -119,6 +119,8 @@ class Overlaps(Generic[Subscriber]):
             once |= holders.keys()
         twice |= by_filter[-1].keys() & once
         return {
-            self._client_id_of(one): [holders[one] for holders in by_filter if one in holders]
-            for one in twice
+            self._client_id_of(subscriber): [
+                holders[subscriber] for holders in by_filter if subscriber in holders
+            ]
+            for subscriber in twice
         }

@@ -39,8 +39,8 @@ class Changes:
                 codes = tuple(reason for number in range(parts) for reason in found[number])
                 self._answer(CommandAnswer(wanted.command, DONE, codes))
 
-        for part, one in enumerate(wanted.subscriptions):
-            self._subscribe(connection, one, partial(answered, part))
+        for part, subscription in enumerate(wanted.subscriptions):
+            self._subscribe(connection, subscription, partial(answered, part))
         if wanted.filters:
             packet = Unsubscribe(0, wanted.filters)
             last = partial(answered, parts - 1)

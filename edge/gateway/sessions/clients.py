@@ -380,7 +380,7 @@ class Clients:
     def _sweep(self) -> None:
         oldest = self._loop.time() - self._round_trip.limit(GRANT_TIMEOUT, _GRANT_ROUND_TRIPS)
         is_stalled = self._link.is_remote and self._link.stalled_for > self._round_trip.limit(_STALLED)
-        for connection, since in [(self._registry[one], at) for one, at in self._waiting_since.items()]:
+        for connection, since in [(self._registry[handle], at) for handle, at in self._waiting_since.items()]:
             # A client that has left may be at another node by now; its late CONNECT must not take that over (I14).
             has_left = is_stalled and _has_left_bare(connection)
             if (since < oldest or has_left) and connection.handle is not None:

@@ -73,4 +73,4 @@ class Drain:
             allowed, counted_at = min(allowed + self.rate * (now - counted_at), max(1.0, self.rate)), now
 
     def _connected(self) -> Iterator[Connection]:
-        return (one for one in self._registry if one.core.state is State.CONNECTED)
+        return (connection for connection in self._registry if connection.core.state is State.CONNECTED)

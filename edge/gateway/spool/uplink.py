@@ -56,7 +56,7 @@ class SpoolingUplink(UplinkWriter):
         """End the incarnation. What is spooled goes to the next one; all else that waits is settled with `FENCED`."""
         self._stop_drain()
         self._spool.has_delay_room = self._spool.has_retained_room = True  # nobody is left to ask
-        waiting = [*self._uncommitted.values(), *(one.done for _, _, one in self._queue if one.done)]
+        waiting = [*self._uncommitted.values(), *(queued.done for _, _, queued in self._queue if queued.done)]
         self._uncommitted.clear()
         self._queue.clear()
         for done in waiting:

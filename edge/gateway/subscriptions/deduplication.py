@@ -60,7 +60,7 @@ class DeduplicationOffsets:
 
     def arrived(self) -> tuple[int, ...]:
         """Like `floors`, but only as far as the router is known to have come."""
-        return tuple(self._seen.get(one, -1) for one in range(max(self._seen, default=-1) + 1))
+        return tuple(self._seen.get(partition, -1) for partition in range(max(self._seen, default=-1) + 1))
 
     def take(self, partition: int, offset: int, filter: str) -> bool:
         """Whether a record for a held filter is new; if so, advance the filter's offset."""

@@ -144,7 +144,7 @@ class NodeSubscriptions:
         # A record names the gateway that gets QoS 0, or every QoS if the session now ends with its connection.
         # Comparing it would only add a round trip if it is expected to differ.
         is_rerouted = granted.moved or connection.handle is None or not connection.handle.is_persistent
-        stored = {one.filter: one for one in granted.subscriptions}
+        stored = {subscription.filter: subscription for subscription in granted.subscriptions}
 
         def restore(filters: Iterable[str], writes: PendingWrites) -> None:
             unchanged = []
@@ -212,20 +212,23 @@ class NodeSubscriptions:
 
     def _compare(self, connection: Connection, restored: list[Subscription], writes: PendingWrites) -> None:
         """Confirm the subscriptions that the log has, and rewrite the others."""
-        by_key = {encode_key(connection.client_id, one.filter): one for one in restored}
+        by_key = {
+            encode_key(connection.client_id, subscription.filter): subscription for subscription in restored
+        }
         finished = writes.add()
 
         def compared(differing: Container[bytes]) -> None:
             self._watchdog.check()
-            for key, one in by_key.items():
+            for key, subscription in by_key.items():
                 if key not in differing:
-                    self._registry.confirm(connection, one)
-                elif self._registry.is_pending(connection, one) and not connection.is_fenced:
-                    self._rewrite(connection, one, writes)
+                    self._registry.confirm(connection, subscription)
+                elif self._registry.is_pending(connection, subscription) and not connection.is_fenced:
+                    self._rewrite(connection, subscription, writes)
             finished()
 
         self._checker.compare(
-            {key: self._writer.checksum(connection, one) for key, one in by_key.items()}, compared
+            {key: self._writer.checksum(connection, subscription) for key, subscription in by_key.items()},
+            compared,
         )
 
     def _rewrite(self, connection: Connection, restored: Subscription, writes: PendingWrites) -> None:

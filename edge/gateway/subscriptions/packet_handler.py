@@ -117,12 +117,14 @@ class PacketHandler:
         Without an `answer` the client's next publishes do not wait for it, so it does not wait for floors either.
         """
         highest = connection.core.limits.maximum_qos  # [MQTT-3.2.2-10]
-        wanted = [one if one.qos <= highest else replace(one, qos=highest) for one in packet.subscriptions]
+        wanted = [
+            asked if asked.qos <= highest else replace(asked, qos=highest) for asked in packet.subscriptions
+        ]
         if (mount := connection.mount) is not None and not by_administrator:
             wanted = [replace(own, filter=mount.filter(own.filter)) for own in wanted]
-        filters = [one.filter for one in wanted]
+        filters = [subscription.filter for subscription in wanted]
         identifier = next(iter(packet.properties.subscription_identifiers), None)
-        reasons = [one.qos for one in wanted]
+        reasons = [subscription.qos for subscription in wanted]
         request = _Request(filters, reasons, answer or (lambda _: None), wanted, identifier, by_administrator)
         if answer and self._needs_floors(connection, filters):
             request.floors_known = self._floors.refresh()
@@ -139,7 +141,9 @@ class PacketHandler:
         """End at most a batch of subscriptions at once, without notifying the client."""
         filters = list(filters)
         with self._changing(connection, filters, writes.add()) as removals:
-            removed = [one for filter in filters for one in self._remove(connection, filter)]
+            removed = [
+                ended_filter for filter in filters for ended_filter in self._remove(connection, filter)
+            ]
             for filter in removed:
                 self._writer.delete(connection, filter, removals.expect())
             self._writer.report_removed(connection, removed, removals.expect)
@@ -300,9 +304,9 @@ class PacketHandler:
                     ended = self._remove(connection, filter)
                     if not ended:
                         part.request.reasons[position] = ReasonCode.NO_SUBSCRIPTION_EXISTED
-                    for one in ended:
+                    for ended_filter in ended:
                         durable = writes.expect(partial(self._written, part.request, position, None))
-                        self._writer.delete(connection, one, durable)
+                        self._writer.delete(connection, ended_filter, durable)
                     removed += ended
                 self._retained.asked(pending)
             self._writer.report_removed(connection, removed, writes.expect)
@@ -310,9 +314,13 @@ class PacketHandler:
     def _remove(self, connection: Connection, filter: str) -> list[str]:
         """Remove a filter and its exclusive claim from memory; returns those that were held."""
         held = self._registry.local.view(connection)
-        ended = [one for one in ended_together(filter, held) if one in held] if filter in held else []
-        for one in ended:
-            self._registry.remove(connection, one)
+        ended = (
+            [ended_filter for ended_filter in ended_together(filter, held) if ended_filter in held]
+            if filter in held
+            else []
+        )
+        for ended_filter in ended:
+            self._registry.remove(connection, ended_filter)
         return ended
 
     def _begin(

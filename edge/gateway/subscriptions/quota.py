@@ -69,12 +69,12 @@ class SubscriptionQuota:
         rejected: dict[str, int] = {}
         for filter in filters:
             both = {filter, parse_exclusive(filter) or filter}  # a claim is held beside its plain filter
-            new, shapes = [one for one in both if one not in held and one not in admitted], totals.shapes
-            for one in new:
-                totals.change(one, 1)
+            new, shapes = [part for part in both if part not in held and part not in admitted], totals.shapes
+            for new_filter in new:
+                totals.change(new_filter, 1)
             if new and (limit := self._exceeded(connection, totals, has_new_shape=totals.shapes > shapes)):
-                for one in new:
-                    totals.change(one, -1)
+                for new_filter in new:
+                    totals.change(new_filter, -1)
                 rejected[filter] = ReasonCode.QUOTA_EXCEEDED
                 self._report(connection, filter, limit)
             else:
@@ -106,7 +106,7 @@ class SubscriptionQuota:
                 self._nearly_full.remove(connection)
             if len(found) >= _SAMPLE:
                 break
-        return list({one.setting: one for one in sorted(found, key=lambda one: one.used)}.values())
+        return list({usage.setting: usage for usage in sorted(found, key=lambda usage: usage.used)}.values())
 
     def _totals_of(self, connection: Connection) -> _Totals:
         if (totals := self._totals.get(connection)) is None:

@@ -45,7 +45,11 @@ class Transitions:
         if connection.handle is not None and _has_group_at_qos_2(before):
             connection.handle.left_groups_below_qos_2 = False
         current = partial(self._registry.get, connection)
-        before = {name: one for name, one in before.items() if _is_change(name, one, current(name))}
+        before = {
+            name: subscription
+            for name, subscription in before.items()
+            if _is_change(name, subscription, current(name))
+        }
         connection.forget_old_history()
         if not before:
             return _at_once
@@ -93,10 +97,12 @@ class Transitions:
         unchanged: dict[int, list[str]] | None = None
         for filter, old in before.items():
             new = self._registry.get(connection, filter)
-            levels = {one.qos for one in (old, new) if one is not None}
+            levels = {subscription.qos for subscription in (old, new) if subscription is not None}
             if shape_of(filter) is None:
                 matching = self._local.counting(connection, filter, filter)
-                levels.update(one.qos for name, one in matching.items() if name not in before)
+                levels.update(
+                    subscription.qos for name, subscription in matching.items() if name not in before
+                )
             else:
                 if unchanged is None:
                     unchanged = self._unchanged_by_qos(connection, before)

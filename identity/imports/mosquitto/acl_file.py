@@ -118,7 +118,9 @@ class AclFile:
 
     def _checked_entry(self, number: int, text: str, *, is_pattern: bool) -> _Entry:
         entry = _entry(number, text, is_pattern=is_pattern)
-        self.warnings += (f"ACL file line {number}: {one}" for one in rule_warnings(entry.rule, _ADVICE))
+        self.warnings += (
+            f"ACL file line {number}: {warning}" for warning in rule_warnings(entry.rule, _ADVICE)
+        )
         return entry
 
 

@@ -59,7 +59,11 @@ def import_mosquitto(
     read_lines(passwords, "password file", read_user)
     if acl_file:
         batch.report.warnings += acl_file.warnings
-        certificates = {one.common_name: one for one in repository.x509() if not one.is_pattern}
+        certificates = {
+            credentials.common_name: credentials
+            for credentials in repository.x509()
+            if not credentials.is_pattern
+        }
         for name, number in without_password.items():
             try:
                 _add_without_password(batch, number, name, rules_of(acl_file, name), certificates.get(name))

@@ -78,11 +78,11 @@ def profile(
     by_topic: dict[str, list[Row]] = {}
     for group in groups:
         by_topic.setdefault(group.topic, []).append(group)
-    span_ms = max((one.last_ms for one in groups), default=0) - min(
-        (one.first_ms for one in groups), default=0
+    span_ms = max((group.last_ms for group in groups), default=0) - min(
+        (group.first_ms for group in groups), default=0
     )
     rows = [
-        _summary(pattern, [group for one in topics for group in by_topic[one]], span_ms)
+        _summary(pattern, [group for topic in topics for group in by_topic[topic]], span_ms)
         for pattern, topics in find_patterns(by_topic).items()
     ]
     return spark.createDataFrame(sorted(rows, key=lambda row: (-row[2], row[0])), _COLUMNS)
@@ -128,4 +128,7 @@ def _summary(
 
 def _printable(text: str) -> str:
     """Escape control characters, which a terminal would obey."""
-    return "".join(one if one.isprintable() else one.encode("unicode_escape").decode() for one in text)
+    return "".join(
+        character if character.isprintable() else character.encode("unicode_escape").decode()
+        for character in text
+    )

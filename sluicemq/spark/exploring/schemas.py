@@ -105,24 +105,28 @@ def _shape(value: Any) -> type:
 
 
 def _type_of(values: list[Any], name: str, depth: int, came_at: float) -> str:
-    values = [one for one in values if one is not None]
+    values = [value for value in values if value is not None]
     shapes = set(map(_shape, values))
     if shapes == {dict} and depth < _DEEPEST:
         return _object_type(values, depth, came_at)
     if shapes == {list} and depth < _DEEPEST:
-        return f"array<{_type_of([item for one in values for item in one], name, depth + 1, came_at)}>"
+        return f"array<{_type_of([item for value in values for item in value], name, depth + 1, came_at)}>"
     if shapes == {bool}:
         return "boolean"
-    if values and all(_is_time(one, name, came_at) for one in values):
+    if values and all(_is_time(value, name, came_at) for value in values):
         return "timestamp"
     return _number_type(values) if shapes == {float} else "string"
 
 
 def _number_type(numbers: list[float]) -> str:
     """A sample of whole numbers does not promise whole readings, so it is `double` unless that would round one."""
-    if not any(type(one) is int and abs(one) > 2**53 for one in numbers):
+    if not any(type(number) is int and abs(number) > 2**53 for number in numbers):
         return "double"
-    return "bigint" if all(type(one) is int and -(2**63) <= one < 2**63 for one in numbers) else "string"
+    return (
+        "bigint"
+        if all(type(number) is int and -(2**63) <= number < 2**63 for number in numbers)
+        else "string"
+    )
 
 
 def _object_type(objects: list[dict[str, Any]], depth: int, came_at: float) -> str:
@@ -137,17 +141,21 @@ def _object_type(objects: list[dict[str, Any]], depth: int, came_at: float) -> s
         if others or len(kinds) <= (_MOST_ALIKE_STRUCTS if kind.startswith("struct<") else _MOST_ALIKE):
             return f"struct<{', '.join(f'{_quoted(name)} {kind}' for name, kind in kinds.items())}>"
     else:
-        kind = _type_of([value for one in fields.values() for value in one], "", depth + 1, came_at)
+        kind = _type_of(
+            [value for field_values in fields.values() for value in field_values], "", depth + 1, came_at
+        )
     return f"map<string, {kind}>"
 
 
 def _fields(objects: list[dict[str, Any]]) -> dict[str, list[Any]]:
     """The values by name. Names that differ only in letter case are one field, unless an object has two of them."""
-    distinct = {name for one in objects for name, count in Counter(map(str.lower, one)).items() if count > 1}
+    distinct = {
+        name for document in objects for name, count in Counter(map(str.lower, document)).items() if count > 1
+    }
     spellings: dict[str, str] = {}
     fields: dict[str, list[Any]] = {}
-    for one in objects:
-        for name, value in one.items():
+    for document in objects:
+        for name, value in document.items():
             spelling = name if name.lower() in distinct else spellings.setdefault(name.lower(), name)
             fields.setdefault(spelling, []).append(value)
     return fields

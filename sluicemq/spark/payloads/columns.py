@@ -72,7 +72,9 @@ def _add_data(rows: DataFrame, own: Callable[[str], str], kind: T.DataType, zone
     """Add `data`, `malformed` and `_DATA_ERRORS`, from `_TEXT` and `_REASON`."""
     kind = map_scalars(
         kind,
-        lambda one: T.StringType() if isinstance(one, T.StringType | T.CharType | T.VarcharType) else one,
+        lambda scalar: (
+            T.StringType() if isinstance(scalar, T.StringType | T.CharType | T.VarcharType) else scalar
+        ),
     )
     # Spark's analyzer takes several passes for each nested lambda.
     needed, conf = _PASSES + _PASSES_PER_LEVEL * depth(kind), rows.sparkSession.conf

@@ -102,8 +102,8 @@ def _convert_struct(kind: T.StructType, zone: str | None, path: str, is_marked: 
         types.add(name, T.ArrayType(result_type(numbered(child))))
         results |= {place: f"groups.{name}[{number}]" for number, place in enumerate(places)}
     data = struct(**{f"f{place}": f"{results[place]}.data" for place in sorted(results)})
-    is_clean = " AND ".join(f"forall(groups.{name}, one -> size(one.errors) = 0)" for name in groups)
-    is_usable = " OR ".join(f"exists(groups.{name}, one -> one.data IS NOT NULL)" for name in groups)
+    is_clean = " AND ".join(f"forall(groups.{name}, member -> size(member.errors) = 0)" for name in groups)
+    is_usable = " OR ".join(f"exists(groups.{name}, member -> member.data IS NOT NULL)" for name in groups)
     errors = _in_order([f"groups.{name}.errors" for name in groups], list(results))
     whole = struct(
         data=f"CASE WHEN {is_usable} OR {is_clean} THEN {data} END",
@@ -111,7 +111,7 @@ def _convert_struct(kind: T.StructType, zone: str | None, path: str, is_marked: 
     )
     converted = typed_let("groups", types, struct(**groups), whole)
     if path == _WHOLE:
-        known = constant([one["lowered"] for one in spelled], "array<string>")
+        known = constant([spelling["lowered"] for spelling in spelled], "array<string>")
         foreign = _without_data(kind, error("''", literal(NO_FIELD)))
         converted = f"IF({has_any(known)}, {converted}, {foreign})"
     return with_names(converted)

@@ -59,7 +59,7 @@ def _if_plain(data: str) -> str:
 
 
 def _has_texts(kind: T.DataType) -> bool:
-    return any(not children(one) and parsed_as(one) != one for one in walk(kind))
+    return any(not children(part) and parsed_as(part) != part for part in walk(kind))
 
 
 def _convert_texts(value: str, kind: T.DataType, zone: str | None) -> str:

@@ -21,7 +21,7 @@ INEXACT = rf"(?!{_EXACT})-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][+-]?[0-9]++)?
 
 def needs_marks(kind: T.DataType) -> bool:
     """Whether the schema has a value for which a double is not good enough."""
-    return any(isinstance(one, T.DecimalType | T.StringType) for one in walk(kind))
+    return any(isinstance(part, T.DecimalType | T.StringType) for part in walk(kind))
 
 
 def unmarked(text: str) -> str:

@@ -95,7 +95,7 @@ def _object(kind: T.StructType, needs_field: bool = False) -> str:
     names: dict[T.DataType, list[str]] = {}
     for field in fields:
         names.setdefault(field.dataType, []).append(field.name)
-    known = [f'{_one_of(some)}"{_COLON}(?>{_value(one)}|null)' for one, some in names.items()]
+    known = [f'{_one_of(some)}"{_COLON}(?>{_value(field_type)}|null)' for field_type, some in names.items()]
     other = rf'(?!(?iu:{_one_of(field.name for field in fields)})")[^"\\]*"{_COLON}(?>{_ANY})'
     first = f'(?:"{other}{_NEXT})*+(?=")' if needs_field else ""
     return rf'\{{\s*{first}{_in_order(fields)}(?:"(?:{"|".join([*known, other])}){_NEXT})*+\}}'

@@ -41,8 +41,8 @@ _Rows = Mapping[T.DataType, int]
 
 def parse_rewritten(text: str, kind: T.DataType, zone: str | None) -> str:
     """A struct of the parsed `data` and its `errors`. A rejected value is null, and so is a struct with no other."""
-    rows = {one: number for number, one in enumerate(dict.fromkeys(walk(kind)))}
-    table = [*(_describe(one, rows) for one in rows), {"reason": NO_FIELD}]
+    rows = {part: number for number, part in enumerate(dict.fromkeys(walk(kind)))}
+    table = [*(_describe(part, rows) for part in rows), {"reason": NO_FIELD}]
     rounds = f"array_repeat(0, {depth(kind)})"
     whole = _piece("''", "0", text=text)
     split = f"(pieces, _) -> flatten(transform(pieces, piece -> {_split(rows)}))"
@@ -82,7 +82,7 @@ def _split(rows: _Rows) -> str:
     shapes = {T.StructType: _split_struct, T.ArrayType: _split_array, T.MapType: _split_map}
     cases = []
     for shape, split in shapes.items():
-        if numbers := [str(number) for one, number in rows.items() if isinstance(one, shape)]:
+        if numbers := [str(number) for part, number in rows.items() if isinstance(part, shape)]:
             cases.append(f"WHEN piece.kind IN ({', '.join(numbers)}) THEN {split(rows)}")
     return f"coalesce(CASE {' '.join(cases)} END, array(piece))"
 
@@ -138,9 +138,9 @@ def _enclose(opening: str, pieces: str, closing: str) -> str:
 def _check(rows: _Rows, zone: str | None) -> str:
     """A struct of all the `json` of `piece`, and its `error` or null."""
     scalars = (
-        f"WHEN piece.kind = {number} THEN {_to_json(one, zone)}"
-        for one, number in rows.items()
-        if not children(one)
+        f"WHEN piece.kind = {number} THEN {_to_json(part, zone)}"
+        for part, number in rows.items()
+        if not children(part)
     )
     value = (
         f"CASE WHEN piece.kind IS NULL THEN '' WHEN piece.text IS NULL THEN 'null' {' '.join(scalars)} END"

@@ -37,7 +37,12 @@ class Details(NamedTuple):
             self.is_historical or metric.is_historical,
             self.is_transient or metric.is_transient,
             {**self.properties, **properties},
-            {**self.parameters, **{one.name.decode(errors="replace"): decode_property(one) for one in given}},
+            {
+                **self.parameters,
+                **{
+                    parameter.name.decode(errors="replace"): decode_property(parameter) for parameter in given
+                },
+            },
         )
 
     def lasting(self, born: Sequence[Any]) -> Sequence[Any]:
@@ -56,7 +61,7 @@ def _updated(stored: str | None, values: Mapping[str, Any]) -> str | None:
     if not values:
         return stored
     texts = {
-        name: one if one is None or isinstance(one, str) else to_json(one).strip('"')
-        for name, one in values.items()
+        name: value if value is None or isinstance(value, str) else to_json(value).strip('"')
+        for name, value in values.items()
     }
     return json.dumps(json.loads(stored or "{}") | texts)

@@ -81,12 +81,12 @@ class EdgeNode:
                 # They are in several partitions only if the cluster lacks Sparkplug's ordering rule.
                 # Only the first of each is parsed, because an inflated payload can be large.
                 queues = {
-                    partition: ((message, *self._parse(message.payload)) for message in list(one))
-                    for partition, one in itertools.groupby(tied, lambda message: message.partition)
+                    partition: ((message, *self._parse(message.payload)) for message in list(of_partition))
+                    for partition, of_partition in itertools.groupby(tied, lambda message: message.partition)
                 }
                 firsts = {partition: next(queue) for partition, queue in queues.items()}
                 while len(firsts) > 1:
-                    first = min(firsts.values(), key=lambda one: self._rank(*one[:2]))
+                    first = min(firsts.values(), key=lambda parsed: self._rank(*parsed[:2]))
                     yield from self._take(*first)
                     partition = first[0].partition
                     if following := next(queues[partition], None):

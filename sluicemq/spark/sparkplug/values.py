@@ -82,7 +82,7 @@ def decode_property(holder: Any) -> Any:
     if field == "set":
         return decode_properties(holder.set)
     if field == "sets":
-        return [decode_properties(one) for one in holder.sets.sets]
+        return [decode_properties(property_set) for property_set in holder.sets.sets]
     try:
         return field and _decode(holder, field, DATATYPES.get(holder.type) or _UNTYPED.get(field, "UInt64"))
     except ValueError:

@@ -143,7 +143,9 @@ FAULTS = {
         "connections either. So their sessions and wills stay.",
         edits=[
             Edit(
-                "coordinator.sessions.membership:AbsenceTracker.judge", "if one not in members}", "if False}"
+                "coordinator.sessions.membership:AbsenceTracker.judge",
+                "if process not in members",
+                "if False",
             ),
             Edit(
                 "edge.gateway.sessions.clients:Clients.disconnect_wanted",

@@ -224,7 +224,7 @@ class ApplicationFeed:
         return False
 
     def _read_again(self, messages: list[Message]) -> None:
-        self._evicted.extendleft(one.offset for one in reversed(messages))
+        self._evicted.extendleft(message.offset for message in reversed(messages))
         self._is_skipping = True
         self._balance()
         self._loop.call_soon(self.pump)

@@ -91,7 +91,9 @@ class SpoolingClients:
         """Disconnect all clients. Offline, nothing can be reported; the lease's expiry releases the sessions."""
         closing = watched(asyncio.create_task(self._clients.close(seconds)))
         while not (await asyncio.wait([closing], timeout=_POLL))[0]:
-            if not self.is_online and all(one.core.state is State.CLOSED for one in self._registry):
+            if not self.is_online and all(
+                connection.core.state is State.CLOSED for connection in self._registry
+            ):
                 closing.cancel()
         self._held_wills.stop()
 
@@ -267,7 +269,7 @@ class SpoolingClients:
         handle.may_precede_will = connection.will is not None and (
             self._has_restarted
             or client_id in self._unreported_wills
-            or any(self._registry[one].is_will_triggered for one in self._registry.queue(client_id))
+            or any(self._registry[earlier].is_will_triggered for earlier in self._registry.queue(client_id))
         )
         handle.is_provisional = True
         handle.is_persistent = connection.is_persistent = handle.is_persistent or handle.session_present
@@ -316,7 +318,7 @@ class SpoolingClients:
             or self._has_subscriptions(connection)
         )
         # A delayed publish may have waited for the quota; it is then fenced, and never acknowledged.
-        is_intact &= not any(one.topic.startswith(DELAYED_PREFIX) for one in connection.unconfirmed)
+        is_intact &= not any(publish.topic.startswith(DELAYED_PREFIX) for publish in connection.unconfirmed)
         if core.state is not State.CONNECTED or core.is_draining or connection.is_fenced or not is_intact:
             connection.is_fenced = True
             self._clients.end(handle, ReasonCode.SERVER_BUSY)

@@ -115,7 +115,7 @@ class Copies:
         others = {}
         if len(self._local.view(connection)) > 1:
             matching = self._local.counting(connection, copy.topic, lookup.filter)
-            others = {name: one for name, one in matching.items() if name not in reading.new_filters}
+            others = {name: other for name, other in matching.items() if name not in reading.new_filters}
             others.pop(lookup.filter, None)
         predates = subscription.is_newer_than
         if (move := connection.move) is not None:

@@ -122,7 +122,7 @@ class Reading:
         """
         self.id, self.lookups = query.read_id, lookups
         is_first = query.missed_since is None
-        self.new_filters = {one.filter for one in lookups if is_first and one.created_at is not None}
+        self.new_filters = {lookup.filter for lookup in lookups if is_first and lookup.created_at is not None}
         """They began together, so none of them needs a message from before the read."""
         self.snapshot: Snapshot | None = None
         """Set by the first page."""
@@ -215,7 +215,7 @@ class Reading:
         return True
 
     def _restart(self) -> None:
-        filters = tuple(one for one in self._query.filters if one.index >= self._index)
+        filters = tuple(wanted for wanted in self._query.filters if wanted.index >= self._index)
         self._query = replace(
             self._query, filters=filters, max_bytes=self._paging.page_bytes, restart_at=self.snapshot
         )

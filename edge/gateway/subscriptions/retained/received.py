@@ -23,5 +23,9 @@ def received_by(
         held = local.counting(subscriber, filter, filter)
     elif len(held) - len(new) > _MAX_COMPARED:
         return None
-    found = tuple(one for one in held if one not in new and not is_group(one) and overlaps(one, filter))
+    found = tuple(
+        earlier_filter
+        for earlier_filter in held
+        if earlier_filter not in new and not is_group(earlier_filter) and overlaps(earlier_filter, filter)
+    )
     return found if sum(map(len, found)) <= _MAX_CHARACTERS else None

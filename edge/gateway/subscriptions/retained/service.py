@@ -146,9 +146,9 @@ class RetainedDelivery:
 
     def resume(self, connection: Connection, values: Iterable[SentValue]) -> None:
         """Keep older messages in the downlink from following the copies of the session's last connection."""
-        ahead = [one for one in values if one.ahead >= 0]
-        for one in ahead:
-            self.order.sent(connection, one.topic, one.partition, one.ahead)
+        ahead = [value for value in values if value.ahead >= 0]
+        for value in ahead:
+            self.order.sent(connection, value.topic, value.partition, value.ahead)
         if ahead and self._link.is_remote:  # no periodic probe would release them
             self._request_probe()
 
@@ -165,7 +165,7 @@ class RetainedDelivery:
 
     def _read_again(self, previous: Watch) -> None:
         lookups, read_id = previous.lookups, next(self._paging.read_ids)
-        connection = next((one.holder.connection for one in lookups if one.holder.connection), None)
+        connection = next((lookup.holder.connection for lookup in lookups if lookup.holder.connection), None)
         if connection is not None and connection.core.state is State.CONNECTED:
             self._read(PendingPacket(connection, list(lookups), read_id=read_id), previous)
         elif previous.query.is_persistent:
@@ -183,8 +183,14 @@ class RetainedDelivery:
             self._link.send(CancelRetainedRead(read_id))
             self._catch_up.acknowledged(read_id, page.snapshot)
 
-        kept = {one.filter for one in previous.lookups if one.holder.connection or one.holder.is_offline}
-        if filters := tuple(one for one in previous.query.filters if one.filter in kept and one.qos):
+        kept = {
+            lookup.filter
+            for lookup in previous.lookups
+            if lookup.holder.connection or lookup.holder.is_offline
+        }
+        if filters := tuple(
+            wanted for wanted in previous.query.filters if wanted.filter in kept and wanted.qos
+        ):
             query = replace(previous.query, read_id=read_id, filters=filters, missed_since=previous.snapshot)
             self._catch_up.opened(query, previous.lookups, previous)
             self._link.ask(replace(query, max_bytes=0, may_be_empty=True), queued)
@@ -219,12 +225,12 @@ class RetainedDelivery:
         )
         if not pending.connection.is_persistent:
             return filters
-        new = {one.filter for one in filters if one.created_at is not None}
+        new = {wanted.filter for wanted in filters if wanted.created_at is not None}
         return tuple(
-            replace(one, received_by=received_by(self._local, pending.connection, one.filter, new))
-            if one.qos and one.created_at is not None
-            else one
-            for one in filters
+            replace(wanted, received_by=received_by(self._local, pending.connection, wanted.filter, new))
+            if wanted.qos and wanted.created_at is not None
+            else wanted
+            for wanted in filters
         )
 
     def _advance(self, connection: Connection) -> None:
