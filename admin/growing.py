@@ -70,7 +70,8 @@ def await_preconditions(
     logs: Logs, notify: Callable[[str], None], seconds: float, *, allows_reordering: bool = False
 ) -> None:
     """The checks of `grow` alone."""
-    began_at, waits_for = time.monotonic(), None
+    began_at = time.monotonic()
+    waits_for = None
     with closing(StateReader(logs.kafka, logs.topics.states)) as states:
         if not states.wait():
             raise KafkaUnavailableError(f"Kafka has not delivered {logs.topics.states} in time: try again.")

@@ -82,7 +82,8 @@ def group_problems(kafka: KafkaConnection, names: KafkaTopics) -> Iterator[str]:
 
 def cluster_problems(admin: TopicAdmin, names: KafkaTopics, topics: Sequence[KafkaTopic]) -> Iterator[str]:
     """One line for each unmet requirement, with its remedy. `topics` are the needed ones, as they would be created."""
-    settings, present = admin.broker_settings(), set(admin.names())
+    settings = admin.broker_settings()
+    present = set(admin.names())
     if lacking := list(missing_requests(admin)):
         yield from lacking
     elif too_few_brokers := list(_of_internal_topics(settings, present)):
@@ -99,7 +100,8 @@ def cluster_problems(admin: TopicAdmin, names: KafkaTopics, topics: Sequence[Kaf
 
 def access_warnings(admin: TopicAdmin, names: KafkaTopics) -> Iterator[str]:
     """The ACLs that this user lacks. It need not be the one that the components use."""
-    connection, existing = admin.connection, admin.names(f"{names.prefix}.")
+    connection = admin.connection
+    existing = admin.names(f"{names.prefix}.")
     missing = list(missing_topic_acls(shared_clients(connection).admin, existing, existing))
     if connection.login or connection.tls:  # these take a while on a new cluster, and need a principal
         missing += missing_group_acls(connection, [sessions_group(names.prefix), READER_GROUP])

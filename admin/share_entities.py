@@ -183,7 +183,8 @@ class ShareEntities:
 
     @admin_errors()
     def _delete_topic(self, name: str) -> bool:
-        administration, names = self.administration, self.names
+        administration = self.administration
+        names = self.names
         found = {topic.name for topic in administration.existing([names.router, name])}
         if found != {names.router, name}:
             return administration.remove(name)

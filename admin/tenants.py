@@ -60,9 +60,11 @@ def tenants_of(view: ClusterView, states: StateView, mount_points: Iterable[str]
 def status_of(name: str, view: ClusterView, states: StateView) -> TenantStatus:
     """Any mount point has one, because a token can name it. Raises `NotReadyError`."""
     with view.reading():
-        sessions, connected = view.sessions.by_tenant[name], view.sessions.connected_by_tenant[name]
+        sessions = view.sessions.by_tenant[name]
+        connected = view.sessions.connected_by_tenant[name]
         retained, retained_bytes = view.retained.of_tenant(name)
-    limits, warnings = states.tenants.limits_of(name), []
+    limits = states.tenants.limits_of(name)
+    warnings = []
     for field, used in zip(_COUNTS, (sessions, retained, retained_bytes), strict=True):
         limit = getattr(limits, field)
         if limit is not None and used >= NEARLY_FULL * limit:

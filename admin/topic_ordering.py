@@ -27,7 +27,8 @@ def establish_rules(
     Raises:
         AdminError: The cluster has other rules than those wanted, or Kafka failed.
     """
-    admin, created = administration.admin, []
+    admin = administration.admin
+    created = []
     shared = {topic.name: topic for topic in names.shared()}
     states = shared.pop(names.states)
     # Not just tbmq.msg.all: if that was lost, retained messages and sessions still refer to its partitions.

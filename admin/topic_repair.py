@@ -20,7 +20,8 @@ _RETENTION = ("retention.ms", "delete.retention.ms", "min.compaction.lag.ms")
 
 def obstacle(audit: TopicAudit, difference: Difference) -> str | None:
     """Why a difference is not repaired automatically, and what to do; None if it is."""
-    topic, setting = difference.topic, difference.setting
+    topic = difference.topic
+    setting = difference.setting
     if setting == "topic":
         return f"{topic} is missing: run `sluicemq topics create`."
     if setting == "partitions":

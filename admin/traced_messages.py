@@ -57,7 +57,8 @@ class TracedMessages:
     def take(self, step: dict[str, Any]) -> TracedMessage:
         """Add a step; return the message that it belongs to."""
         self.left_out += int(step.get("left_out", 0))
-        publish, position = step.get("publish"), step.get("message")
+        publish = step.get("publish")
+        position = step.get("message")
         message = self._by_position.get(position or "") or self._by_publish.get(publish or "")
         if message is None:
             message = TracedMessage()
@@ -93,7 +94,8 @@ def step_time_ms(step: dict[str, Any]) -> float:
 
 def describe_step(step: dict[str, Any]) -> str:
     """Describe a step."""
-    node, client = step["node"], step.get("client")
+    node = step["node"]
+    client = step.get("client")
     qos = "" if step.get("qos") is None else f", QoS {step['qos']}"
     packet = f", packet {step['packet_id']}" if step.get("packet_id") else ""
     kafka = step.get("kafka")
@@ -131,7 +133,9 @@ def is_failure(step: dict[str, Any]) -> bool:
 
 
 def _describe_client_step(step: dict[str, Any]) -> str:
-    client, filter, code = step.get("client"), step.get("filter"), step.get("code")
+    client = step.get("client")
+    filter = step.get("filter")
+    code = step.get("code")
     match step["step"]:
         case "connect":
             return f"CONNECT of {client} from {step.get('address')}: {_connect_options(step)}"

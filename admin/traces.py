@@ -31,8 +31,10 @@ class Trace:
             KafkaUnavailableError: Kafka is unreachable, or the trace topics are missing.
         """
         self.id = uuid.uuid4().hex[:12]
-        self._kafka, self._topics = kafka, topics
-        self._client_id, self._filter = client_id, filter
+        self._kafka = kafka
+        self._topics = topics
+        self._client_id = client_id
+        self._filter = filter
         self._until = 0.0
         try:
             offsets = Offsets(kafka, timeout=_TIMEOUT_SECONDS)

@@ -9,7 +9,8 @@ def describe_json_error(error: Exception) -> str:
     """The line, column and cause of what `json.loads` raised."""
     if not isinstance(error, JSONDecodeError):
         return "it is nested too deeply" if isinstance(error, RecursionError) else "a value cannot be read"
-    before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
+    before = error.doc[: error.pos].rstrip()
+    rest = error.doc[error.pos :]
     cause = error.msg[:1].lower() + error.msg[1:].removesuffix(" at").removesuffix(" starting")
     if before.endswith(",") and rest.startswith(("}", "]")):  # Python before 3.13 points at the bracket
         error = JSONDecodeError("trailing comma", error.doc, len(before) - 1)

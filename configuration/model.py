@@ -66,7 +66,8 @@ class Setting:
             ConfigurationError: The variable and its alias have different values.
         """
         table, _, name = self.key.rpartition(".")
-        in_file, in_environment = file_table(table).get(name), variables.get(self._variable_in(variables))
+        in_file = file_table(table).get(name)
+        in_environment = variables.get(self._variable_in(variables))
         # Compose turns an undefined ${NAME} into an empty variable, which must not switch off what the file enables.
         keeps_file = in_file is not None and not self.clearable
         if in_environment is not None and (in_environment.strip() or not keeps_file):

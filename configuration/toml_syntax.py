@@ -26,7 +26,8 @@ def parse_toml(text: str) -> dict[str, Any]:
 def _explained(error: str, text: str) -> str:
     if (position := _POSITION.search(error)) is None:
         return error
-    line, column = int(position[1]), int(position[2])
+    line = int(position[1])
+    column = int(position[2])
     character = text.split("\n")[line - 1][column - 1 : column]
     if character in ("", " ") or unicodedata.category(character) not in _INVISIBLE:
         return error

@@ -65,7 +65,8 @@ def only(offsets: Sequence[int]) -> Progress:
 
 def unfinished(progress: Progress) -> Callable[[int, str], bool]:
     """A test of whether the message with an offset and a filter still needs a PUBLISH."""
-    received, returned = set(progress.received), _by_group(progress.returned)
+    received = set(progress.received)
+    returned = _by_group(progress.returned)
 
     def is_unfinished(offset: int, filter: str) -> bool:
         if offset < progress.floor or offset in received:

@@ -59,8 +59,10 @@ def decode(key: bytes | None, value: bytes | None) -> CommandAnswer:
         RecordError: It is malformed.
     """
     try:
-        command, fields = (key or b"").decode(), json_text.load(value or b"")
-        outcome, reasons = fields["outcome"], tuple(fields.get("reasons", ()))
+        command = (key or b"").decode()
+        fields = json_text.load(value or b"")
+        outcome = fields["outcome"]
+        reasons = tuple(fields.get("reasons", ()))
         if not command or outcome not in _OUTCOMES or any(type(reason) is not int for reason in reasons):
             raise ValueError
         activity = msgspec.convert(fields.get("activity"), ClientActivity | None)

@@ -110,7 +110,8 @@ def published_headers(
         node: The publishing node. It replaces an empty `node` header, so that some node is responsible for the order
             of a retained message.
     """
-    stamp, own = str(now_ms).encode(), node.encode()
+    stamp = str(now_ms).encode()
+    own = node.encode()
 
     def published(name: str, value: bytes | None) -> bytes | None:
         if name == h.NODE:

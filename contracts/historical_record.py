@@ -51,7 +51,8 @@ def decode(key: bytes | None, value: bytes | None) -> HistoricalRecord:
     node = h.text("key", key)
     try:
         found = json_text.load(value or b"")
-        at_ms, counters = found["at_ms"], found["counters"]
+        at_ms = found["at_ms"]
+        counters = found["counters"]
         is_valid = (
             type(at_ms) is int
             and 0 <= at_ms <= _HIGHEST

@@ -36,7 +36,8 @@ class Settlement(NamedTuple):
 
     def including(self, value: Sequence[int]) -> Settlement:
         """Add an event. Its value is a mark, followed by `released` if it is also `loaded`."""
-        mark, released = OverflowMark(*value[:2]), value[2:]
+        mark = OverflowMark(*value[:2])
+        released = value[2:]
         loaded = max(self.loaded, mark) if released else self.loaded
         return Settlement(max(self.dropped, mark), loaded, self.released + sum(released))
 

@@ -71,14 +71,16 @@ class Repeats:
 
     def new_recipients(self, message: Message, clients: frozenset[str]) -> frozenset[str]:
         """`is_repeat` for all clients of a list record; returns those for which it is no duplicate."""
-        source, offset = message.source_partition, message.source_offset
+        source = message.source_partition
+        offset = message.source_offset
         if is_copy(source):
             return clients
         highest = self._highest.get(source, -1)
         if offset < max(highest, 0):
             return frozenset()
         if offset > highest:
-            self._highest[source], self._seen[source] = offset, {}
+            self._highest[source] = offset
+            self._seen[source] = {}
         seen = self._seen[source].setdefault(_group_of(message.filter), set())
         new = clients if seen.isdisjoint(clients) else clients - seen
         seen |= new
@@ -260,8 +262,10 @@ class UnfinishedMessages:
     """Finds the wanted messages within some offsets that still need a PUBLISH. It keeps nine bytes for each."""
 
     def __init__(self, offsets: range, is_wanted: Callable[[Message], bool]) -> None:
-        self._range, self._is_wanted = offsets, is_wanted
-        self._found, self._is_open = array("q"), bytearray()
+        self._range = offsets
+        self._is_wanted = is_wanted
+        self._found = array("q")
+        self._is_open = bytearray()
         self._open_count = 0
         self._repeats = Repeats()
 
@@ -290,7 +294,8 @@ class UnfinishedMessages:
             self._open_count += 1
 
     def _clear(self) -> None:
-        self._is_open, self._open_count = bytearray(len(self._found)), 0
+        self._is_open = bytearray(len(self._found))
+        self._open_count = 0
 
     def _finish(self, offsets: Iterable[int]) -> None:
         for offset in offsets:

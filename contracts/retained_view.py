@@ -31,7 +31,8 @@ def charged_bytes(record: PublishRecord) -> int:
     """What a retained message counts towards the quota; 0 for the broker's own statistics."""
     if not record.client_id and record.topic.startswith(SYSTEM_PREFIX):
         return 0
-    size, texts = len(record.payload), [record.topic, record.client_id]
+    size = len(record.payload)
+    texts = [record.topic, record.client_id]
     if (properties := record.properties) is not NO_PROPERTIES:
         size += len(properties.correlation_data or b"") + USER_PROPERTY_BYTES * len(
             properties.user_properties
@@ -175,7 +176,8 @@ class RetainedView:
 
     def _put(self, record: RetainedRecord, now_ms: int, position: tuple[int, int], size: int) -> None:
         message = record.record
-        expires_at, sequence = None, 0
+        expires_at = None
+        sequence = 0
         if (expiry := message.properties.message_expiry) is not None:
             # A publisher's fast clock must not prolong a message's life.
             published_at = min(message.properties.published_at_ms or now_ms, now_ms)

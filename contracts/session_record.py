@@ -272,7 +272,8 @@ def decode(
     """
     _, part = decode_key(key)
     if part is None:
-        session, will = decode_session(value), will_record.decode(headers)
+        session = decode_session(value)
+        will = will_record.decode(headers)
         return session if will is None else replace(session, will=will)
     try:
         fields: dict[str, Any] = json_text.load(value)

@@ -54,7 +54,8 @@ def portions_of(subscriptions: tuple[Subscription, ...]) -> Iterator[tuple[Subsc
         size += own
         if portion and size > _PART:
             yield tuple(portion)
-            portion, size = [], own
+            portion = []
+            size = own
         portion.append(subscription)
     if portion:
         yield tuple(portion)

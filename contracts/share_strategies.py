@@ -75,7 +75,8 @@ class RoundRobin(Strategy):
     """The member after the one chosen last."""
 
     def __init__(self) -> None:
-        self._last, self._index = "", 0
+        self._last = ""
+        self._index = 0
 
     @override
     def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:

@@ -187,7 +187,8 @@ def decode_state(value: bytes) -> DispatchState:
     try:
         fields = json_text.load(value)
         repeats = Repeats.from_json(json.dumps(fields["repeats"]))
-        source, writer = int(fields.get("source", 0)), str(fields.get("writer", ""))
+        source = int(fields.get("source", 0))
+        writer = str(fields.get("writer", ""))
         return DispatchState(int(fields["next"]), int(fields["sequence"]), repeats, source, writer)
     except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
         raise RecordError("a dispatcher's state is not JSON with next, sequence and repeats") from None

@@ -97,7 +97,9 @@ class TopicIndex(Generic[T]):
                 named[level] = members.min()
         self._counts[len(levels)].remove(number)
         self._dollar.discard(number)
-        value, self._values[number], self._topics[number] = self._values[number], None, None
+        value = self._values[number]
+        self._values[number] = None
+        self._topics[number] = None
         self._free.append(number)
         self._removals += 1
         return value
@@ -113,11 +115,13 @@ class TopicIndex(Generic[T]):
             return
         wanted = filter.split("/", _DEPTH + 1)
         is_deep = len(wanted) > _DEPTH and wanted[_DEPTH] != "#"
-        removals, steps = self._removals, _DEEP_STEPS if is_deep else _STEPS
+        removals = self._removals
+        steps = _DEEP_STEPS if is_deep else _STEPS
         for count, number in enumerate(self._matching(wanted), 1):
             if count % steps == 0:
                 yield None
-            topic, value = self._topics[number], self._values[number]
+            topic = self._topics[number]
+            value = self._values[number]
             if topic is None or value is None:
                 continue
             # After a removal, the number may have been reused for another topic.

@@ -67,7 +67,9 @@ def decode_switch(key: bytes | None, value: bytes | None) -> TraceSwitch:
     trace = h.text("key", key)
     try:
         found = json_text.load(value or b"")
-        client_id, filter, until_ms = found.get("client"), found.get("filter"), found["until_ms"]
+        client_id = found.get("client")
+        filter = found.get("filter")
+        until_ms = found["until_ms"]
         is_valid = (
             bool(trace)
             and type(until_ms) is int

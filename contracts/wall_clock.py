@@ -37,7 +37,8 @@ def correction_ms() -> int:
 
 
 def _correction_ms(booted_at: tuple[int, int], now_ms: int) -> int:
-    (earliest, latest), own = booted_at, now_ms - uptime_ms()
+    (earliest, latest) = booted_at
+    own = now_ms - uptime_ms()
     return 0 if earliest - _TOLERANCE_MS <= own <= latest + _TOLERANCE_MS else earliest - own
 
 

@@ -23,12 +23,15 @@ class StartupAllowance:
     def __init__(self, max_messages: int, max_bytes: int) -> None:
         self.is_loading = False
         """Set by whoever loads the log."""
-        self._max_messages, self._max_bytes = max_messages, max_bytes
+        self._max_messages = max_messages
+        self._max_bytes = max_bytes
         self._messages = self._bytes = 0
 
     def spend(self, size: int) -> None:
         """Count a message that arrives during the load; raises `StillLoadingError` if it does not fit."""
-        messages, size = self._messages + 1, self._bytes + size
+        messages = self._messages + 1
+        size = self._bytes + size
         if not (fits(messages * _SHARE, self._max_messages) and fits(size * _SHARE, self._max_bytes)):
             raise StillLoadingError(self)
-        self._messages, self._bytes = messages, size
+        self._messages = messages
+        self._bytes = size

@@ -46,8 +46,10 @@ class BackgroundReads(Generic[Request, Result]):
             read_alone: Answers one request.
             clock: Times the retries.
         """
-        self._subject, self._clock = subject, clock
-        self._read_together, self._read_alone = read_together, read_alone
+        self._subject = subject
+        self._clock = clock
+        self._read_together = read_together
+        self._read_alone = read_alone
         self._threads = ThreadPoolExecutor(_MOST_ALONE + 1, "queue-reads")
         self._waiting_together: deque[Request] = deque()
         self._waiting_alone: deque[Request] = deque()

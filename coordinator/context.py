@@ -41,8 +41,11 @@ class CoordinatorContext:
         has_edge: bool,
     ) -> None:
         """Connect to Kafka; raises `KafkaNotReadyError`."""
-        self.config, self.counters = config, Counters()
-        self.node, self.kafka, self.topics = config.node, config.connection, config.topics
+        self.config = config
+        self.counters = Counters()
+        self.node = config.node
+        self.kafka = config.connection
+        self.topics = config.topics
         self.has_edge = has_edge
         """Whether an edge in this process shares the node id and the counters, and reads the node's downlinks."""
         self.partitions = partitions

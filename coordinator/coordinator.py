@@ -51,7 +51,9 @@ class Coordinator:
         context = self.context = CoordinatorContext(
             config, prepare_kafka(config), on_fatal, has_edge=has_edge
         )
-        self.config, self.counters, self._on_fatal = config, context.counters, on_fatal
+        self.config = config
+        self.counters = context.counters
+        self._on_fatal = on_fatal
         self._clock = ClockWatch(context.kafka, context.topics)
         self._settings = SettingsCheck(context)
         subscriptions = self.subscriptions = SubscriptionService(context)
@@ -173,14 +175,16 @@ class Coordinator:
         await self.application_shares.stop()
 
     async def _check_offsets(self, used: set[UsedOffset]) -> None:
-        context, skip = self.context, self.config.skip_lost_offsets
+        context = self.context
+        skip = self.config.skip_lost_offsets
         await asyncio.to_thread(
             check_offsets, context.kafka, context.topics, context.node, used, skip_lost=skip
         )
 
     def _describe(self, peer: Peer, _: DescribeCluster, answer: Answer) -> None:
         is_taken = peer.node in (self.sessions.liveness.members or ())
-        has_store, packet_bytes = self.forwarding.has_store, self.context.max_packet_size
+        has_store = self.forwarding.has_store
+        packet_bytes = self.context.max_packet_size
         answer(
             ClusterInfo(
                 has_store,

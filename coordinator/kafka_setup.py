@@ -49,7 +49,9 @@ def prepare_kafka(config: CoordinatorConfig) -> dict[str, int]:
         KafkaAccessError: The login failed, or an ACL is missing.
         KafkaNotReadyError: Kafka is unreachable, or a topic is missing or has the wrong cleanup policy.
     """
-    kafka, topics, node = config.connection, config.topics, config.node
+    kafka = config.connection
+    topics = config.topics
+    node = config.node
     essential = essential_topics(topics, node)
     check_access(
         kafka,

@@ -25,7 +25,9 @@ class LocalLink(Link):
     def __init__(self, context: CoordinatorContext, publishing: PublishingService) -> None:
         self.publish: Callable[[InboundMessage], None] = publishing.publish
         self._fenced = publishing.fenced
-        self._logs, self._services, self._context = context.logs, context.services, context
+        self._logs = context.logs
+        self._services = context.services
+        self._context = context
         self._loop = asyncio.get_running_loop()
         self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
         self._peer = Peer(*context.me, is_remote=False, emit=self._emit)

@@ -75,7 +75,8 @@ class Logs:
             self._appender.enqueue(topic, value, key, list(headers), partial(report, done), partition)
 
     def _append_acknowledgements(self) -> None:
-        waiting, self._acknowledgements = self._acknowledgements, []
+        waiting = self._acknowledgements
+        self._acknowledgements = []
         topic = self._topics[Log.ACKNOWLEDGEMENTS]
         for (key, value, headers), indexes in self._lists.merge([record for record, _ in waiting]):
             done = partial(call_each, [waiting[index][1] for index in indexes])

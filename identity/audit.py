@@ -54,7 +54,8 @@ class AuditTrail:
 
     def __init__(self, database: Database, days: float = DEFAULT_DAYS) -> None:
         """Each entry is kept for the `days` of its writer, so a forgotten setting deletes no others early."""
-        self._database, self._retention_ms = database, round(days * 86_400_000)
+        self._database = database
+        self._retention_ms = round(days * 86_400_000)
 
     def record(
         self, user: str, source: str, address: str, action: str, details: Mapping[str, Any], summary: str = ""

@@ -63,7 +63,8 @@ class Block:
         Raises:
             InvalidError: The value is malformed, or can match no client.
         """
-        block, is_for_address = self.normalized(), self.subject is Subject.ADDRESS
+        block = self.normalized()
+        is_for_address = self.subject is Subject.ADDRESS
         if self.reason:
             check_name(self.reason, "reason")
         if not 0 <= (self.expires_at_ms or 0) < _YEAR_10000_MS:

@@ -45,7 +45,8 @@ class BlockedClients:
         Raises:
             InvalidError: An entry is invalid.
         """
-        remaining, count = iter(blocks), 0
+        remaining = iter(blocks)
+        count = 0
         first: list[Block] = []
         now = self._database.now_ms()
         with self._database.changing(Group.BLOCKED) as (session, _):

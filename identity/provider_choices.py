@@ -61,7 +61,8 @@ def check_settings(name: str, values: Mapping[str, Any]) -> None:
         InvalidError: A setting is unknown or is a file path.
         EntryNotFoundError: There is no such provider.
     """
-    fields, files = provider_settings(name).model_fields, files_of(name)
+    fields = provider_settings(name).model_fields
+    files = files_of(name)
     for setting in values:
         if setting in files:
             variable = f"{provider_settings(name).model_config['env_prefix']}{setting.upper()}"

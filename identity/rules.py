@@ -213,7 +213,8 @@ def plain_filter(filter: str) -> str:
     """
     validate_filter(filter)
     while True:
-        share, exclusive = parse_share(filter), parse_exclusive(filter)
+        share = parse_share(filter)
+        exclusive = parse_exclusive(filter)
         if share is None and exclusive is None:
             return filter
         filter = share.filter if share is not None else exclusive or ""

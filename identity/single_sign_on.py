@@ -53,7 +53,8 @@ class SingleSignOn:
 
     def __init__(self, settings: SingleSignOnSettings) -> None:
         self.header = settings.header
-        self._settings, self._keys = settings, keys_of(settings)
+        self._settings = settings
+        self._keys = keys_of(settings)
         self._required = RegisteredClaims(
             issuer=settings.issuer, audience=settings.audience, leeway=settings.leeway
         )

@@ -110,7 +110,8 @@ def _record_differences(before: ProviderChoices, after: ProviderChoices) -> None
         )
     for name in sorted({*before.settings, *after.settings}):
         if before.settings.get(name) != after.settings.get(name):
-            old, new = before.of(name), after.of(name)
+            old = before.of(name)
+            new = after.of(name)
             # Only the names: a URL or a request template may hold a secret too.
             changed = sorted(setting for setting in {*old, *new} if old.get(setting) != new.get(setting))
             verb = "Changed" if name in after.settings else "Deleted"

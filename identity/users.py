@@ -103,7 +103,8 @@ class Users:
             row = session.scalars(select(UserRow).filter_by(name=name)).one_or_none()
             if row is None:
                 raise _not_found(name)
-            earlier, row.role = row.role, role
+            earlier = row.role
+            row.role = role
             session.flush()
             _check_administrator_is_left(session, name)
         record_change(f"Changed the role of {name} to {role}", name=name, role=role, earlier=earlier)

@@ -37,7 +37,8 @@ class Agreement:
     """
 
     def __init__(self, log: SettingsLog) -> None:
-        self._log, self._evidence = log, Evidence(log)
+        self._log = log
+        self._evidence = Evidence(log)
 
     def join(
         self,

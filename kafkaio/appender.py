@@ -65,8 +65,10 @@ class Appender:
         `has_one_partition` lets `enqueue` gather records on a long link. With several partitions, that would make
         each wait for the others.
         """
-        self._has_one_partition, self._is_gathering = has_one_partition, False
-        self._timestamp, self._at_ms = timestamp, 0
+        self._has_one_partition = has_one_partition
+        self._is_gathering = False
+        self._timestamp = timestamp
+        self._at_ms = 0
         self.failure: Exception | None = None
         """What ended the appender, if anything did."""
         self._on_fatal = on_fatal
@@ -84,7 +86,8 @@ class Appender:
         self._produced = self._reported = 0
         self._round_trip = round_trip(kafka)
         self._is_sample_due = True
-        self._watch, self._sampled_topic = ConnectionWatch(kafka), ""
+        self._watch = ConnectionWatch(kafka)
+        self._sampled_topic = ""
 
     def append(
         self,
@@ -162,10 +165,12 @@ class Appender:
         self, topic: str, value: bytes | None, key: bytes, headers: Headers, durable: Durable, partition: int
     ) -> None:
         if not self._has_new_records:
-            self._at_ms, self._has_new_records = self._timestamp(), True
+            self._at_ms = self._timestamp()
+            self._has_new_records = True
             self._tick_soon()
         if self._is_sample_due:
-            self._is_sample_due, durable = False, partial(self._observe, durable)
+            self._is_sample_due = False
+            durable = partial(self._observe, durable)
             self._sampled_topic = topic
             self._loop.call_later(_SAMPLE, setattr, self, "_is_sample_due", True)
         try:
@@ -203,7 +208,8 @@ class Appender:
         self._timer = self._loop.call_soon(self._tick)
 
     def _tick(self) -> None:
-        is_new, self._has_new_records = self._has_new_records, False
+        is_new = self._has_new_records
+        self._has_new_records = False
         if self.failure is None:
             self._serve_reports(flush=is_new)
         if (
@@ -229,11 +235,13 @@ class Appender:
             # What a poll returns includes connection errors and log lines, which are no progress.
             if (reported := self._produced - len(self._producer)) <= self._reported:
                 return
-            self._reported, self._reported_at = reported, self._loop.time()
+            self._reported = reported
+            self._reported_at = self._loop.time()
             self._watch.reset()
             if not self._is_gathering:
                 self._drain_overflow()
-            ready, self._waiting = self._waiting, []
+            ready = self._waiting
+            self._waiting = []
             for resume in ready:
                 resume()
         except Exception as error:

@@ -55,13 +55,15 @@ class LogBarrier(Generic[Item]):
             return
         self._asking = True
         self._batcher.begin_now(self._pause)
-        self._held, self._next = self._next, []
+        self._held = self._next
+        self._next = []
         self._ends.get(self._partitions, self._answered)
 
     def _answered(self, ends: Ends) -> None:
         self._tail.when_reached({number: end for (_, number), end in ends.items()}, self._reached)
 
     def _reached(self) -> None:
-        held, self._asking = self._held, False
+        held = self._held
+        self._asking = False
         self._release(held)
         self._ask()

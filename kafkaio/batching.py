@@ -49,10 +49,12 @@ class Pacer:
     def begin(self, now: float, pause: float) -> None:
         """A batch takes all the work so far. The next may be held for `pause` seconds."""
         self._latest.extend(self._senders)
-        self._just_served, self._senders = {*self._senders, *self._latest}, {}
+        self._just_served = {*self._senders, *self._latest}
+        self._senders = {}
         self.is_crowded = len(self._just_served) >= _CROWD
         self.due_at = math.inf
-        self._began_at, self._pause = now, pause
+        self._began_at = now
+        self._pause = pause
 
 
 class Batcher(Pacer):
@@ -76,9 +78,11 @@ class Batcher(Pacer):
             return
         self.cancel()
         if at <= self._loop.time():
-            self.due_at, self._timer = 0.0, self._loop.call_soon(self._fire)
+            self.due_at = 0.0
+            self._timer = self._loop.call_soon(self._fire)
         else:
-            self.due_at, self._timer = at, self._loop.call_at(at, self._fire)
+            self.due_at = at
+            self._timer = self._loop.call_at(at, self._fire)
 
     def begin_now(self, pause: float = 0.0) -> None:
         """See `Pacer.begin`."""

@@ -37,7 +37,9 @@ class BrokerClocks:
     """The leaders of one topic."""
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
-        self._kafka, self._topic, self._clients = kafka, topic, shared_clients(kafka)
+        self._kafka = kafka
+        self._topic = topic
+        self._clients = shared_clients(kafka)
         self.count = 0
         """The brokers that have a replica, as of the latest `read`."""
 
@@ -47,9 +49,11 @@ class BrokerClocks:
         Raises:
             KafkaException: Kafka does not answer, denies access, or lacks the topic.
         """
-        leaders, trip = self._leaders(), self._clients.round_trip
+        leaders = self._leaders()
+        trip = self._clients.round_trip
         readings: list[Reading] = []
-        producer, sent_ms = new_best_effort_producer(self._kafka, _SETTINGS), uptime_ms()
+        producer = new_best_effort_producer(self._kafka, _SETTINGS)
+        sent_ms = uptime_ms()
 
         def written(broker: int, error: KafkaError | None, record: Message) -> None:
             kind, at_ms = record.timestamp()

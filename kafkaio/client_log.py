@@ -56,7 +56,8 @@ class KafkaLog:
             cause = _CONNECT.sub("", _CIRCUMSTANCES.sub("", failed["cause"]))
             line = f"Kafka at {failed['broker']} cannot be used: {cause}; retrying"
         elif facility == "REQTMOUT" and (failed := _FAILURE.match(text)):
-            level, line = logging.WARNING, f"Requests to Kafka at {failed['broker']} timed out; retrying"
+            level = logging.WARNING
+            line = f"Requests to Kafka at {failed['broker']} timed out; retrying"
         else:
             line = f"Kafka client {client}: {text}"
         if self._is_new(line):

@@ -33,7 +33,8 @@ class ClockWatch:
     """One for each process. Call `check`, `start` or both."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topic = kafka, topics.of_clock()
+        self._kafka = kafka
+        self._topic = topics.of_clock()
         self._brokers = BrokerClocks(kafka, topics.clock)
         self._used_ms = self._machine_ms = _machine_clock()
         self._due_at = 0.0
@@ -115,7 +116,8 @@ class ClockWatch:
                 lambda some: self._stopping.is_set() or self._vote(some, _machine_clock()) is not None
             )
         except KafkaException as error:
-            readings, cause = [], error.args[0].str()
+            readings = []
+            cause = error.args[0].str()
         if not readings and not self._is_unanswered and not self._stopping.is_set():
             log.warning("Cannot compare this machine's clock with Kafka's in %s: %s", self._topic.name, cause)
         self._is_unanswered = not readings
@@ -133,7 +135,8 @@ class ClockWatch:
 def _machine_clock() -> int:
     """The time of uptime 0 by this machine's clock. It changes only when that is set."""
     while True:
-        uptime_ms, now_ms = wall_clock.uptime_ms(), wall_clock.machine_ms()
+        uptime_ms = wall_clock.uptime_ms()
+        now_ms = wall_clock.machine_ms()
         if wall_clock.uptime_ms() - uptime_ms <= 1:  # otherwise another thread ran in between
             return now_ms - uptime_ms
 

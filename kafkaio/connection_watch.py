@@ -42,7 +42,8 @@ class ConnectionWatch:
         if (now := time.monotonic()) < self._check_at:
             return False
         if not request_leaders(client, topic):
-            self._check_at, self._disconnected_at = now + _RECHECK, self._disconnected_at or now
+            self._check_at = now + _RECHECK
+            self._disconnected_at = self._disconnected_at or now
             return now - self._disconnected_at > self._round_trip.limit(_CONNECT, CONNECT_ROUND_TRIPS)
         self.reset()
         return False

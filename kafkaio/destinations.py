@@ -39,7 +39,9 @@ class Destinations:
     """Any thread may call it; concurrent callers at worst repeat a lookup."""
 
     def __init__(self, kafka: Kafka, cache: TopicCache) -> None:
-        self._kafka, self._cache, self._clients = kafka, cache, shared_clients(kafka)
+        self._kafka = kafka
+        self._cache = cache
+        self._clients = shared_clients(kafka)
         self._checked: dict[str, _Checked] = {}
         """The topics that the listing does not show as usable."""
         self._create_at = 0.0

@@ -120,7 +120,8 @@ class DrainBarrier:
         """
         if self._consumer is not None:
             self._consumer.close()
-        self._consumer, self._unanswered_since = None, math.inf
+        self._consumer = None
+        self._unanswered_since = math.inf
         self.answering.clear()
 
     def passed(self, generation: int, seconds: float) -> dict[int, int] | None:
@@ -153,7 +154,8 @@ class DrainBarrier:
 
     def past_markers(self, proven: Mapping[int, int]) -> dict[int, int]:
         """Advance the result of `passed` to the end of each partition that has nothing but markers after it."""
-        topic, reached = self.topics.publishes, dict(proven)
+        topic = self.topics.publishes
+        reached = dict(proven)
         reader = RangeReader(self.bootstrap, is_cancelled=self.cancelled)
         with suppress(KafkaException):
             for partition, end in self._offsets.ends(topic, proven).items():
@@ -436,7 +438,8 @@ class DrainBarrier:
                 # A new query skips the old markers that have routes. It would look up each edge's topic first.
                 headers.append(routes_header([]))
             return headers
-        prefix, share_prefix = self.topics.application_prefix, self.topics.application_share_prefix
+        prefix = self.topics.application_prefix
+        share_prefix = self.topics.application_share_prefix
         return probe_record.encode_application_headers(
             (name.removeprefix(prefix) for name in audience if not self._is_shared(name)),
             (name.removeprefix(share_prefix) for name in audience if self._is_shared(name)),

@@ -55,7 +55,8 @@ class DriverWriter:
         Raises:
             KafkaException: One was not acknowledged, or `is_over` ended the wait. It may still be written.
         """
-        producer, reports = self.producer, dict[int, Message]()
+        producer = self.producer
+        reports = dict[int, Message]()
 
         def report(index: int, _: KafkaError | None, message: Message) -> None:
             reports[index] = message

@@ -41,12 +41,15 @@ class EndOffsets:
 
     def stop(self) -> None:
         """Drop the open queries."""
-        self._is_stopped, self._query = True, None
+        self._is_stopped = True
+        self._query = None
 
     def _ask(self) -> None:
         if self._query is not None or not self._waiting or self._is_stopped:
             return
-        self._served, self._waiting, self._logged = self._waiting, [], ""
+        self._served = self._waiting
+        self._waiting = []
+        self._logged = ""
         wanted = {partition for partitions, _ in self._served for partition in partitions}
         self._query = OffsetQuery(self._clients, wanted, LATEST, committed=False, wake=self._wake)
         if self._timer is None:
@@ -59,7 +62,8 @@ class EndOffsets:
     def _advance(self) -> None:
         if self._query is None or (ends := self._query.advance()) is None:
             return
-        served, self._query = self._served, None
+        served = self._served
+        self._query = None
         self._ask()
         for _, answered in served:
             answered(ends)

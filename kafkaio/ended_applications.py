@@ -34,7 +34,8 @@ class EndedApplications:
         try:
             for partition, end in self._offsets.ends(log).items():
                 if end < self._read_to.get(partition, 0):  # the topic was recreated
-                    self._read_to, self._names = {}, set()
+                    self._read_to = {}
+                    self._names = set()
                     return frozenset()
                 for record in self._ranges.latest(log, partition, self._read_to.get(partition, 0), end):
                     self._apply(record.key(), record.value())

@@ -72,7 +72,8 @@ class Metadata:
 
     def replicas(self) -> dict[str, Replicas]:
         """The replica state of every topic."""
-        clients, found = self._clients, {}
+        clients = self._clients
+        found = {}
         for name, topic in clients.retry(
             partial(clients.topics, None), clients.round_trip.patience(0)
         ).items():

@@ -38,8 +38,10 @@ class OffsetQuery:
         self.began_at = time.monotonic()
         self.error = KafkaError(KafkaError._TIMED_OUT, "Kafka does not answer")
         """Why there is no answer yet."""
-        self._clients, self._wake = clients, wake
-        self._partitions, self._timestamp = sorted(set(partitions)), timestamp
+        self._clients = clients
+        self._wake = wake
+        self._partitions = sorted(set(partitions))
+        self._timestamp = timestamp
         self.topics = sorted({topic for topic, _ in partitions})
         self._committed = committed
         self._backoff = Backoff(longest=_SUSPECT)
@@ -62,7 +64,8 @@ class OffsetQuery:
     def advance(self) -> dict[Partition, int] | None:
         """The offsets once all are known; -1 where no record has the timestamp."""
         if self._answers is not None and all(answer.done() for answer in self._answers.values()):
-            answers, self._answers = self._answers, None
+            answers = self._answers
+            self._answers = None
             try:
                 return {
                     (partition.topic, partition.partition): self._offset(answer)
@@ -71,7 +74,8 @@ class OffsetQuery:
             except KafkaException as error:
                 self._failed(error.args[0])
         if self._lookup is not None and self._lookup.done():
-            lookup, self._lookup = self._lookup, None
+            lookup = self._lookup
+            self._lookup = None
             self._follow(lookup)
         if self._lookup is None and time.monotonic() >= self._look_up_at:
             self._lookup = self._clients.look_up(self.topics[0] if len(self.topics) == 1 else None)
@@ -79,7 +83,8 @@ class OffsetQuery:
         return None
 
     def _send(self) -> None:
-        clients, sent_at = self._clients, time.monotonic()
+        clients = self._clients
+        sent_at = time.monotonic()
         client = clients.queries
         self._leaders = client.leaders(self._partitions)
         self._answers = client.list_offsets(self._partitions, self._timestamp, committed=self._committed)
@@ -88,8 +93,10 @@ class OffsetQuery:
             self._wake()
             return
         self._look_up_at = sent_at + clients.round_trip.limit(_SUSPECT)
-        count, done = len(self._answers), itertools.count(1)
-        observe, wake = clients.round_trip.observe, self._wake
+        count = len(self._answers)
+        done = itertools.count(1)
+        observe = clients.round_trip.observe
+        wake = self._wake
 
         def answered(answer: Future[Any]) -> None:
             if next(done) == count:

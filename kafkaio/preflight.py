@@ -83,7 +83,8 @@ def _connect(connection: KafkaConnection) -> AdminClient | None:
     errors: list[KafkaError] = []
     # All brokers at once, so that a frozen one delays nothing.
     admin = new_admin(connection, {"error_cb": errors.append, "enable.sparse.connections": False})
-    trip, began_at = round_trip(connection), time.monotonic()
+    trip = round_trip(connection)
+    began_at = time.monotonic()
     # A broker that is silent may be slow, but one that fails every connection is unreachable.
     while (waited := time.monotonic() - began_at) < (trip.request_seconds / 2 if errors else trip.patience()):
         asked_at = time.monotonic()

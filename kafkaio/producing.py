@@ -74,7 +74,8 @@ class BatchWriter:
     """Writes batches that must be durable before a transaction commits, but cannot be part of it."""
 
     def __init__(self, kafka: Kafka) -> None:
-        self._kafka, self._round_trip = kafka, round_trip(kafka)
+        self._kafka = kafka
+        self._round_trip = round_trip(kafka)
         self._producer: Producer | None = None
 
     def connect(self, topics: Iterable[str]) -> None:

@@ -51,10 +51,8 @@ class QueryClient:
             found = self._admin.list_topics(only, timeout=seconds)
         finally:
             self._admin.poll(0)  # also logs why connections fail
-        self.brokers, now = (
-            {broker.id: _address(broker) for broker in found.brokers.values()},
-            time.monotonic(),
-        )
+        self.brokers = {broker.id: _address(broker) for broker in found.brokers.values()}
+        now = time.monotonic()
         for name in self._leaders.copy().keys() - found.topics.keys() if only is None else ():
             self._leaders.pop(name, None)
         for name, topic in found.topics.items():
@@ -64,7 +62,8 @@ class QueryClient:
 
     def leaders(self, partitions: Collection[Partition]) -> list[int] | None:
         """The brokers that lead these partitions, as last looked up; None unless all are known and running."""
-        oldest, found = time.monotonic() - _TRUSTED, []
+        oldest = time.monotonic() - _TRUSTED
+        found = []
         for topic, number in partitions:
             at, leaders = self._leaders.get(topic, (oldest, {}))
             if at <= oldest or leaders.get(number) not in self.brokers:

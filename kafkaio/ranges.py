@@ -88,7 +88,8 @@ class RangeReader:
     def _poll_range(
         self, consumer: Consumer, topic: str, partition: int, position: int, end: int
     ) -> Generator[list[Message], None, None]:
-        progressed_at, skipped_to = time.monotonic(), position
+        progressed_at = time.monotonic()
+        skipped_to = position
         cause = "Kafka does not answer"
         while position < end:
             if self._is_cancelled():
@@ -108,10 +109,12 @@ class RangeReader:
                         raise KafkaException(error)
                     cause = error.str()
             if reached > position:
-                position, progressed_at = reached, time.monotonic()
+                position = reached
+                progressed_at = time.monotonic()
             elif (skipped := consumer.position([TopicPartition(topic, partition)])[0].offset) > skipped_to:
                 # Past transaction markers, of which a compacted topic can hold millions in a row.
-                skipped_to, progressed_at = skipped, time.monotonic()
+                skipped_to = skipped
+                progressed_at = time.monotonic()
             elif time.monotonic() - progressed_at > self._clients.round_trip.limit(self._timeout, 8):
                 text = f"Reading {topic} partition {partition} stalled at offset {position} of {end}: {cause}"
                 raise KafkaException(KafkaError(KafkaError._TIMED_OUT, text))

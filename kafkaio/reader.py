@@ -77,7 +77,10 @@ class LogReader:
         """
         self.failure: Exception | None = None
         """What ended the reader, if anything did."""
-        self._kafka, self._name, self._take, self._loop = kafka, name, take, loop
+        self._kafka = kafka
+        self._name = name
+        self._take = take
+        self._loop = loop
         self._batch_size = batch_size
         self._settings = {**READER_SETTINGS, "enable.partition.eof": with_ends, **(overrides or {})}
         self._changes: queue.SimpleQueue[tuple[Change, TopicPartition]] = queue.SimpleQueue()
@@ -87,7 +90,8 @@ class LogReader:
         """With `_starts`, the assignment, for a consumer that replaces a lost one."""
         self._unanswered: dict[Partition, float] = {}
         """When each partition that has yielded nothing yet was assigned."""
-        self._first_fetch, self._round_trip = _FIRST_FETCH, round_trip(kafka)
+        self._first_fetch = _FIRST_FETCH
+        self._round_trip = round_trip(kafka)
         self._taken = threading.Semaphore(1)
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name=f"reader-{name}", daemon=True)

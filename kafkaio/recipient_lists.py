@@ -55,7 +55,8 @@ class RecipientLists:
             for record in run:
                 by_partition[murmur2(record.key, self.partitions)].append(next(indexes))
             for partition, own in by_partition.items():
-                keys, values = [records[at].key for at in own], [records[at].value for at in own]
+                keys = [records[at].key for at in own]
+                values = [records[at].value for at in own]
                 sizes = [len(key) + len(value) for key, value in zip(keys, values, strict=True)]
                 for part in _split(sizes, longest, _MERGED_BYTES):
                     some = values[part]
@@ -77,6 +78,7 @@ def _split(sizes: Sequence[int], most: int, most_bytes: int) -> Iterator[slice]:
     for index, size in enumerate(sizes):
         if index > start and (index - start == most or total + size > most_bytes):
             yield slice(start, index)
-            start, total = index, 0
+            start = index
+            total = 0
         total += size + 1
     yield slice(start, len(sizes))

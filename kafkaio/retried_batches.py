@@ -55,7 +55,8 @@ class RetriedBatches(Generic[Item]):
             self._task.cancel()
 
     async def _run(self) -> None:
-        backoff, alone = Backoff(), 0
+        backoff = Backoff()
+        alone = 0
         while self._waiting:
             most, alone = (1, alone - 1) if alone else (self._most, 0)
             batch = [item for item in self._waiting[:most] if self._is_wanted(item)]

@@ -77,7 +77,8 @@ class Evidence:
 
     @cached_property
     def _sessions(self) -> dict[str, SessionRecord]:
-        now_ms, topic = epoch_ms(), self._log.topics.sessions
+        now_ms = epoch_ms()
+        topic = self._log.topics.sessions
         try:
             return {
                 client_id: session

@@ -33,7 +33,8 @@ class SettingsLog:
     """
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self.kafka, self.topics = kafka, topics
+        self.kafka = kafka
+        self.topics = topics
         self.settings = RecordedSettings()
         self.tenants = TenantRecords()
         """Both as of the last `read`."""
@@ -51,7 +52,8 @@ class SettingsLog:
             raise self._failure("Read", error.args[0]) from None
         self._next_offset = end
         for record in records:
-            key, value = record.key() or b"", record.value()
+            key = record.key() or b""
+            value = record.value()
             self._others.pop(key, None)
             if key.startswith(KEY_PREFIX):
                 self.settings.take(key, value)
@@ -111,7 +113,9 @@ class SettingsLog:
     def append(self, records: Iterable[tuple[bytes, bytes | None]]) -> None:
         """Append keys and values durably."""
         reports: list[KafkaError | None] = []
-        producer, trip, began_at = new_producer(self.kafka), round_trip(self.kafka), time.monotonic()
+        producer = new_producer(self.kafka)
+        trip = round_trip(self.kafka)
+        began_at = time.monotonic()
         try:
             for key, value in records:
                 producer.produce(

@@ -43,7 +43,8 @@ class SharedClients:
     """Those of one cluster. Any thread may use them."""
 
     def __init__(self, connection: KafkaConnection) -> None:
-        self.connection, self.round_trip = connection, round_trip(connection)
+        self.connection = connection
+        self.round_trip = round_trip(connection)
         self._lock = threading.RLock()  # the garbage collector can end an abandoned read in any thread
         self._preparing = threading.Lock()
         self._queries: QueryClient | None = None
@@ -95,7 +96,9 @@ class SharedClients:
         Raises:
             KafkaException: Kafka does not answer, denies access, or does not know the topic.
         """
-        trip, backoff, began_at = self.round_trip, Backoff(longest=1.0), time.monotonic()
+        trip = self.round_trip
+        backoff = Backoff(longest=1.0)
+        began_at = time.monotonic()
 
         def left() -> float:
             return began_at + trip.limit(seconds, 8) - time.monotonic()
@@ -125,7 +128,9 @@ class SharedClients:
         with self._lock:
             replaced = [self._queries, self._admin]
             self._queries, self._admin, self._connected_at = None, None, time.monotonic()
-            idle, self._idle, self._lookups = self._idle, {}, {}
+            idle = self._idle
+            self._idle = {}
+            self._lookups = {}
         for consumer in idle:
             _later(0, consumer.close)
         # A client must outlive its requests: it cannot be destroyed by its own thread, which completes them.
@@ -174,7 +179,8 @@ class SharedClients:
     def _keep(self, consumer: Consumer) -> None:
         with self._lock:
             self._idle[consumer] = time.monotonic()
-            was_reaping, self._is_reaping = self._is_reaping, True
+            was_reaping = self._is_reaping
+            self._is_reaping = True
         if not was_reaping:
             _later(_LINGER / 3, self._reap)
 

@@ -31,7 +31,10 @@ class StateReporter:
     ) -> None:
         """`prepare` runs in the thread, before the first report."""
         self._prepare = prepare
-        self._name, self._topic, self._producer, self._records = name, topic, producer, records
+        self._name = name
+        self._topic = topic
+        self._producer = producer
+        self._records = records
         self._changed = changed or threading.Event()
         self._is_stopping = self._is_failing = False
         self._thread = threading.Thread(target=self._run, name="status-reporter", daemon=True)

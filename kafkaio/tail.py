@@ -45,8 +45,11 @@ class LogTail:
         """
         self.positions = dict(starts)
         """By partition, the offset before which `take` has handled everything."""
-        self._reader, self._kafka = reader, reader.kafka
-        self._topic, self._take_records, self._compact = topic, take, compact
+        self._reader = reader
+        self._kafka = reader.kafka
+        self._topic = topic
+        self._take_records = take
+        self._compact = compact
         self._watches: list[tuple[Mapping[int, int], Callable[[], None]]] = []
 
     async def load(self) -> None:
@@ -106,7 +109,8 @@ class LogTail:
         self._check_watches()
 
     def _check_watches(self) -> None:
-        watches, self._watches = self._watches, []
+        watches = self._watches
+        self._watches = []
         for ends, reached in watches:
             self.when_reached(ends, reached)
 

@@ -55,7 +55,8 @@ class TopicCache:
             log.debug("Cannot list the topics: %s", self._cause)
             self._clients.failing_since(asked_at)
             return
-        self._problems, self._asked_at = {name: problem_of(topic) for name, topic in found.items()}, None
+        self._problems = {name: problem_of(topic) for name, topic in found.items()}
+        self._asked_at = None
         if found.keys() != self.names:
             self.names = frozenset(found)
         if self.on_listing is not None:

@@ -89,7 +89,8 @@ def partition_count(kafka: Kafka, topic: str) -> int:
 
 def partition_counts(kafka: Kafka, topics: Iterable[str]) -> dict[str, int]:
     """The `partition_count` of several topics."""
-    requests, names = _Requests(kafka, START_SECONDS), list(topics)
+    requests = _Requests(kafka, START_SECONDS)
+    names = list(topics)
     found = requests.existing(names)
     return {name: len((found.get(name) or requests.require(name)).partitions) for name in names}
 
@@ -169,7 +170,8 @@ def in_requests(items: Iterable[T], changes_of: Callable[[T], int] = lambda _ite
     for item in items:
         if request and changes + changes_of(item) > _MOST_CHANGES:
             yield request
-            request, changes = [], 0
+            request = []
+            changes = 0
         request.append(item)
         changes += changes_of(item)
     if request:
@@ -239,7 +241,8 @@ class _Requests:
 
         def describe(timeout: float) -> dict[str, ConfigEntry]:
             resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in topics]
-            found, denied = {}, []
+            found = {}
+            denied = []
             for resource, result in self._clients.admin.describe_configs(
                 resources, request_timeout=timeout
             ).items():
@@ -266,7 +269,8 @@ class _Requests:
                 try:
                     result.result()
                 except KafkaException as error:
-                    code, reason = error.args[0].code(), error.args[0].str()
+                    code = error.args[0].code()
+                    reason = error.args[0].str()
                     if code in _REMEDIES:
                         remedy = _SIZE_REMEDY if RECORD_LIMIT in reason else _REMEDIES[code]
                         raise TopicRejectedError(

@@ -41,7 +41,9 @@ class RecordWriter:
     def __init__(self, producer: Producer, kafka: Kafka, *, drops_oversize: bool = True) -> None:
         """Unless it `drops_oversize` records, Kafka rejects them, and their delivery reports say so."""
         self._drops_oversize = drops_oversize
-        self._producer, self._kafka, self._at_ms = producer, kafka, epoch_ms()
+        self._producer = producer
+        self._kafka = kafka
+        self._at_ms = epoch_ms()
         self.patience = round_trip(kafka).patience()
         """Seconds for each step that waits for replication."""
         self._lost: Callable[[], set[str]] = set
@@ -120,7 +122,8 @@ class Transaction(RecordWriter):
                 sent.set_exception(error)
 
         threading.Thread(target=send, name="send-offsets", daemon=True).start()
-        trip, began_at = round_trip(self._kafka), time.monotonic()
+        trip = round_trip(self._kafka)
+        began_at = time.monotonic()
         while wait([sent], _TICK).not_done:
             if time.monotonic() - began_at > trip.limit(_OFFSETS, CONNECT_ROUND_TRIPS):
                 raise KafkaNotReadyError("The group coordinator did not accept the offsets in time")
@@ -173,7 +176,8 @@ def fencing_producer(
     Raises:
         KafkaException: Kafka did not answer, or all the ids are blocked.
     """
-    name, spare = transactional_id, 0
+    name = transactional_id
+    spare = 0
     while True:
         producer = new_transactional_producer(kafka, name, {"transaction.timeout.ms": timeout_ms})
         try:

@@ -51,7 +51,8 @@ def load_connection(options: Mapping[str, str], source: str, topic: str) -> Kafk
         ValueError: Neither option is set.
         KafkaIOError: The file cannot be used, or Kafka rejects the client.
     """
-    bootstrap, config_file = options.get("kafka"), options.get("kafka_config")
+    bootstrap = options.get("kafka")
+    config_file = options.get("kafka_config")
     if not bootstrap and not config_file:
         raise ValueError(
             f"{source} needs the option 'kafka' (HOST:PORT) or 'kafka_config' (client properties)"

@@ -85,7 +85,8 @@ def route(
     """
     if hooks is None:
         messages = read_publishes(publishes, limit=LARGEST_RECORD_BYTES if exact_guard else limits.routed)
-        has_rules, kafka_topics = False, frozenset[str]()
+        has_rules = False
+        kafka_topics = frozenset[str]()
     else:
         messages = hooks.publishes(publishes, exact_guard)
         if limits.routed < LARGEST_RECORD_BYTES and not exact_guard:  # hooks apply only that limit

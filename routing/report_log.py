@@ -32,7 +32,8 @@ class ReportLog:
     """One Kafka topic of reports, read with the process's shared clients."""
 
     def __init__(self, kafka: Kafka, topic: KafkaTopic) -> None:
-        self._kafka, self._topic = kafka, topic
+        self._kafka = kafka
+        self._topic = topic
         self._position: int | None = None
         self.error: str | None = None
         """Why the latest query cannot report."""

@@ -21,7 +21,8 @@ class SkippedOffsets:
     """For each partition of `tbmq.msg.all`, the offset before which one query need not route."""
 
     def __init__(self, spark: SparkSession, partitions: int) -> None:
-        self._offsets, self._partitions = SharedArray(spark, partitions), partitions
+        self._offsets = SharedArray(spark, partitions)
+        self._partitions = partitions
 
     def advance(self, proven: SourceOffsets) -> None:
         """Skip all before these offsets, which must be routed to every topic that the query writes to."""

@@ -94,9 +94,11 @@ def append_partitions(batches: Iterator[pa.RecordBatch], task: AppendTask) -> It
 
 
 def _append(partition: int, batches: Iterator[pa.RecordBatch], task: AppendTask) -> Outcome:
-    known, counters = task.known.get(partition), Counters()
+    known = task.known.get(partition)
+    counters = Counters()
     stored = known
-    trouble, reason = None, None
+    trouble = None
+    reason = None
     try:
         store = task.store or _opened(task.format)
         stored = store.positions([partition])[partition]
@@ -109,9 +111,11 @@ def _append(partition: int, batches: Iterator[pa.RecordBatch], task: AppendTask)
                 stored = next_offset
                 counters.stored += len(rows)
     except StoreUnavailableError as error:
-        trouble, reason = WriteFailure.STORE_UNAVAILABLE, str(error)
+        trouble = WriteFailure.STORE_UNAVAILABLE
+        reason = str(error)
     except StalePositionError as error:
-        trouble, reason = WriteFailure.STALE, str(error)
+        trouble = WriteFailure.STALE
+        reason = str(error)
     return Outcome(partition, stored, counters, trouble, reason)
 
 
@@ -123,7 +127,9 @@ def _chunks(
     The final offset also covers trailing records that are not stored.
     """
     chunk: list[Any] = []
-    used, yielded, end = 0, begins, begins
+    used = 0
+    yielded = begins
+    end = begins
     for batch in batches:
         end = max(end, batch.column("offset")[-1].as_py() + 1)
         if end <= begins:
@@ -141,7 +147,8 @@ def _chunks(
             if used >= MAX_CHUNK_BYTES or len(chunk) >= MAX_CHUNK_ROWS:
                 yielded = offset + 1
                 yield yielded, chunk
-                chunk, used = [], 0
+                chunk = []
+                used = 0
     if end > yielded:
         yield end, chunk
 

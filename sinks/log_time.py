@@ -53,7 +53,8 @@ def _newest_at(kafka: Kafka, topic: str, enough_at: float, is_cancelled: Callabl
     """The newest timestamp at the partitions' ends, or 0. Reads no further partition once one reaches `enough_at`."""
     offsets = Offsets(kafka, is_cancelled=is_cancelled)
     reader = RangeReader(kafka, is_cancelled=is_cancelled)
-    starts, newest = offsets.starts(topic), 0.0
+    starts = offsets.starts(topic)
+    newest = 0.0
     for partition, end in offsets.ends(topic, starts).items():
         for record in reader.records(topic, partition, max(starts[partition], end - _TAIL), end):
             newest = max(newest, record.timestamp()[1] / 1_000)

@@ -78,7 +78,8 @@ class Progress:
 
     def log_summary(self, now: bool = False) -> None:
         """Log a summary if one is due and any batch has run; `now` ignores the interval."""
-        fresh, at = self._fresh, self.clock()
+        fresh = self._fresh
+        at = self.clock()
         if self._logged_at is None:
             self._logged_at = at
         if not self.batches or (not now and at - self._logged_at < LOG_INTERVAL_SECONDS):

@@ -172,7 +172,8 @@ class RowJob:
         if not given.database:
             parser.error(f"no database configured: pass --database or set {self.variable}")
         check_positive(parser, given, "interval_ms", "keep_days")
-        kafka, topics = parsed_kafka(parser, given), named_topics(parser, given)
+        kafka = parsed_kafka(parser, given)
+        topics = named_topics(parser, given)
         columns = self.columns
         if self.filter_help:
             columns = functools.partial(columns, filters=tuple(given.topic_filter or ()))

@@ -73,7 +73,8 @@ class StatusReporter:
     def watch(self, sink: Watched) -> None:
         """Include this sink's checks from now on. Call it before the sink runs."""
         sink.supervisor.progress.history = self._history
-        self._sink, self._health = sink, Health.of(sink.checks)
+        self._sink = sink
+        self._health = Health.of(sink.checks)
 
     def started(self) -> None:
         """Report that the first query runs."""

@@ -22,7 +22,9 @@ class StoreAgreement:
     """Asks Kafka only at first, and when the store's id changes."""
 
     def __init__(self, settings: StoreSettings, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._settings, self._kafka, self._topics = settings, kafka, topics
+        self._settings = settings
+        self._kafka = kafka
+        self._topics = topics
         self._store: IdentifiedStore | None = None
         self._is_checked = False
         self._store_id: str | None = None

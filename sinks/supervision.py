@@ -263,9 +263,11 @@ class Supervisor:
         destination.tidy(now)
 
     def _check_stall(self, positions: Mapping[int, int | None]) -> None:
-        now, since = self.progress.clock(), self.progress.writing_since
+        now = self.progress.clock()
+        since = self.progress.writing_since
         if positions != self._positions:
-            self._positions, self._moved_at = positions, now
+            self._positions = positions
+            self._moved_at = now
         if since is not None and (stalled := now - max(since, self._moved_at)) > self.stall_seconds:
             self.stall_seconds *= 2
             raise BatchFailedError(f"a batch has stored nothing for {stalled:.0f} s; check Spark's executors")

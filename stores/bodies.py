@@ -60,7 +60,8 @@ class Entries:
 
     def of(self, message: Message) -> tuple[Entry, int | None]:
         """A message's entry, and when it expires."""
-        (headers, expires_at), value = self._headers[id(message.headers)], message.value
+        (headers, expires_at) = self._headers[id(message.headers)]
+        value = message.value
         if not self._uses:
             return Entry(headers, value), expires_at
         # Trimming searches the entries for the headers of share groups.

@@ -81,7 +81,8 @@ class _UnnamedStatementCursor(psycopg.Cursor[Any]):
     def _get_prepared(self, pgq: Any, prepare: bool | None = None) -> tuple[Prepare, bytes]:
         if not prepare:  # only `executemany` asks for it
             return super()._get_prepared(pgq, prepare)
-        previous, self._parsed = self._parsed, (pgq.query, pgq.types)
+        previous = self._parsed
+        self._parsed = (pgq.query, pgq.types)
         return Prepare.YES if previous == self._parsed else Prepare.SHOULD, b""
 
 

@@ -189,7 +189,8 @@ class RedisStore(Store):
         """See `Store`. One round trip, unless the queues are long."""
         found = {}
         for client_id, first in zip(client_ids, self._list(partition, client_ids, 0, max_bytes), strict=True):
-            listing, step = first, _LISTED_BYTES
+            listing = first
+            step = _LISTED_BYTES
             while not listing.is_complete:
                 [later] = self._list(partition, [client_id], listing.next_offset, 0, step)
                 if not listing.extend(later):
@@ -262,7 +263,8 @@ class RedisStore(Store):
 
     def drop_expired(self, now: float | None = None) -> int:
         """See `Store`. One round trip for each client."""
-        before, gone = int(self._since_ms(now)), 0
+        before = int(self._since_ms(now))
+        gone = 0
         with self._translating_errors():
             for key in self._scan("messages"):
                 dropped, commands = self._client.eval(_DROP_EXPIRED, 2, key, _expiries_key(key), before)
@@ -332,7 +334,8 @@ class RedisStore(Store):
     def _index_expiries(self, partition: int) -> None:
         """Once for a partition that an earlier release has written."""
         for key in self._scan("messages", partition):
-            index, start = _expiries_key(key), "-"
+            index = _expiries_key(key)
+            start = "-"
             while entries := self._read(("XRANGE", key.decode(), start, "+", "COUNT", str(_PAGE)))[0]:
                 found = {
                     id: stored_expires_at_ms(fields[3].decode(errors="replace")) for id, fields in entries

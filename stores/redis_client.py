@@ -131,7 +131,8 @@ def _split_url(
     user, _, password = login_text.partition(":")
     hosts = []
     for text in hosts_text.split(","):
-        host, port = text, str(default_port)
+        host = text
+        port = str(default_port)
         if ":" in text and not text.endswith("]"):  # [::1] has colons of its own
             host, _, port = text.rpartition(":")
         if not host or not port.isdigit():

@@ -16,7 +16,8 @@ class Sweeper:
 
     def __init__(self, client: Any, key: Callable[..., str]) -> None:
         """`key` makes a key of a partition and names."""
-        self._client, self._key = client, key
+        self._client = client
+        self._key = key
         self._ranks = Counter[int]()
         """By partition, the body at which `sweep_some` continues."""
 
@@ -41,7 +42,8 @@ class Sweeper:
 
     def _sweep(self, partition: int, digests: Sequence[str], *, all_holders: bool) -> int:
         """Returns how many of the bodies are in use. For most, the first holder shows that."""
-        live, count = Counter[str](), 1
+        live = Counter[str]()
+        count = 1
         while digests:
             pipeline = self._client.pipeline(transaction=False)
             for digest in digests:
@@ -49,7 +51,8 @@ class Sweeper:
                     self._key(partition, "holders", digest), live[digest], live[digest] + count - 1
                 )
             holders = dict(zip(digests, pipeline.execute(), strict=True))
-            keys, arguments = [self._key(partition, "bodies")], []
+            keys = [self._key(partition, "bodies")]
+            arguments = []
             for digest, some in holders.items():
                 keys += self._key(partition, "body", digest), self._key(partition, "holders", digest)
                 keys += (

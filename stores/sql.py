@@ -308,7 +308,8 @@ def _execute(connection: Connection, statement: Any, rows: Rows) -> None:
 
 
 def _add_messages(connection: Connection, partition: int, batch: PartitionBatch, now_ms: int) -> None:
-    entries, added = Entries(batch), []
+    entries = Entries(batch)
+    added = []
     for client_id, changes in batch.clients.items():
         common = {"kafka_partition": partition, "client_id": client_id, "stored_at_ms": now_ms}
         for offset, message in changes.added.items():

@@ -22,7 +22,8 @@ def count_below(
     bounds: Mapping[str, int],
 ) -> Counter[str]:
     """By client id, the messages whose column is below that client's bound. Omits clients with none."""
-    counts, clients = Counter[str](), iter(bounds)
+    counts = Counter[str]()
+    clients = iter(bounds)
     while names := list(islice(clients, _PER_READ)):
         values: dict[str, Any] = {"partition": partition}
         for number, name in enumerate(names):

@@ -214,11 +214,13 @@ def server(url: URL, **options: Any) -> Engine:
         "pool_recycle": int(seconds),
     }
     if url.get_backend_name() == "mysql":
-        engine, is_read_only = mysql.create(url, int(seconds), **options), mysql.is_read_only
+        engine = mysql.create(url, int(seconds), **options)
+        is_read_only = mysql.is_read_only
     else:
         from stores import postgresql  # psycopg is optional
 
-        engine, is_read_only = postgresql.create(url, int(seconds), **options), postgresql.is_read_only
+        engine = postgresql.create(url, int(seconds), **options)
+        is_read_only = postgresql.is_read_only
 
     @event.listens_for(engine, "handle_error")
     def leave_replica(context: ExceptionContext) -> None:

@@ -54,16 +54,21 @@ class QueueLimit:
     """For one batch, in its transaction: `settle` before the batch's changes are written, and `trim` afterwards."""
 
     def __init__(self, connection: Connection, partition: int, messages: int) -> None:
-        self._connection, self._partition, self._messages = connection, partition, messages
+        self._connection = connection
+        self._partition = partition
+        self._messages = messages
 
     def settle(self, clients: Mapping[str, ClientChanges]) -> Counter[str]:
         """Apply the events to the overflows. Returns how many messages are dropped, by client id."""
-        dropped, over, changed = Counter[str](), [], []
+        dropped = Counter[str]()
+        over = []
+        changed = []
         for client_id, overflow in self._overflows(
             [name for name, client_changes in clients.items() if client_changes.has_events]
         ):
             changes = clients[client_id]
-            offsets, mark = changes.deleted | changes.received, changes.settlement.dropped
+            offsets = changes.deleted | changes.received
+            mark = changes.settlement.dropped
             after_mark = {offset for offset in offsets if offset > mark.last}
             later = self._count_trimmed(client_id, overflow, after_mark)
             finished = later + self._count_trimmed(client_id, overflow, offsets - after_mark)
@@ -71,7 +76,8 @@ class QueueLimit:
                 rest, count = overflow.settled(finished, changes.settlement, later)
             else:  # Its owner has acknowledged the shared messages that have returned to their groups.
                 ended = overflow.settled(finished, changes.settlement._replace(dropped=overflow.mark))
-                rest, count = None, ended[1]
+                rest = None
+                count = ended[1]
             dropped[client_id] = count
             if rest is None:
                 over.append({"client": client_id})
@@ -158,7 +164,8 @@ class QueueLimit:
         )
         dialect: Any = sqlite if self._connection.dialect.name == "sqlite" else postgresql
         adding = dialect.insert(OVERFLOWS).from_select(list(OVERFLOWS.c), excess)
-        old, new = OVERFLOWS.c, adding.excluded
+        old = OVERFLOWS.c
+        new = adding.excluded
         merged = {
             "first_offset": case(
                 (new.first_offset < old.first_offset, new.first_offset), else_=old.first_offset

@@ -66,7 +66,9 @@ def read_queues(
     listing = connection.execute(_LISTING, {"partition": partition, "clients": list(client_ids)})
     queues = {}
     for key, rows in groupby(listing, itemgetter(0)):
-        whole, unread, shared = set(), array("q"), array("q")
+        whole = set()
+        unread = array("q")
+        shared = array("q")
         for _, offset, stored_at_ms, size, is_shared in rows:
             if stored_at_ms < since_ms:  # with a WHERE clause, the planner might choose the timestamp index
                 continue
@@ -88,13 +90,15 @@ def read_page(
     connection: Connection, partition: int, client_id: str, start: int, room: int
 ) -> list[StoredMessage]:
     """See `Store.page`."""
-    end, count = start, _FIRST_SIZES
+    end = start
+    count = _FIRST_SIZES
     while room > 0:
         wanted = {"partition": partition, "client": client_id, "start": end, "count": count}
         sizes = connection.execute(_SIZES, wanted).all()
         for offset, size in sizes:
             if room > 0:
-                end, room = offset + 1, room - size
+                end = offset + 1
+                room = room - size
         if len(sizes) < count:
             break
         count = room // sizes[-1][1] + _FIRST_SIZES

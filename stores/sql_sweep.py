@@ -15,7 +15,8 @@ class Sweeper:
     """Its methods raise `SQLAlchemyError`."""
 
     def __init__(self, reader: Engine, writer: Engine) -> None:
-        self._reader, self._writer = reader, writer
+        self._reader = reader
+        self._writer = writer
         self._checked_to: dict[int, str] = {}
         """By partition, the digest after which `sweep_some` continues."""
 

@@ -30,7 +30,8 @@ def exiting_on_failure(process: str) -> Iterator[None]:
         if thread.exc_type is not SystemExit:
             crash(process, thread.exc_value)
 
-    previous, threading.excepthook = threading.excepthook, died
+    previous = threading.excepthook
+    threading.excepthook = died
     try:
         yield
     finally:

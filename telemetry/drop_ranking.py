@@ -52,7 +52,9 @@ class DropRanking:
     def take(self) -> list[tuple[str, str, int]]:
         """Remove all entries, to `extend` another ranking."""
         with self._lock:
-            entries, self._entries, self._missed = self._entries, {}, 0
+            entries = self._entries
+            self._entries = {}
+            self._missed = 0
         return [(*key, entry.count) for key, entry in entries.items()]
 
     def top(self, most: int = MAX_LISTED) -> tuple[ClientDrops, ...]:
@@ -75,4 +77,5 @@ class DropRanking:
     def _evict(self) -> None:
         ranked = sorted(self._entries.items(), key=lambda item: -item[1].count - item[1].missed)
         _, highest = ranked[KEPT]
-        self._entries, self._missed = dict(ranked[:KEPT]), highest.count + highest.missed
+        self._entries = dict(ranked[:KEPT])
+        self._missed = highest.count + highest.missed

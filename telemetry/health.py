@@ -77,7 +77,8 @@ class CachedCheck:
         if self.begin():
             self._finished.wait(FIRST_WAIT_SECONDS if self._finished_at is None else WAIT_SECONDS)
         with self._lock:
-            started_at, clock = self._started_at, self._clock()
+            started_at = self._started_at
+            clock = self._clock()
             if started_at is None:
                 return self._result
             waited = clock - started_at

@@ -80,7 +80,8 @@ class IntegrationStats:
 
     def refused(self, kind: str, name: str, reason: str) -> None:
         """Record that a `TOPIC`'s message becomes a dead letter, or that a `FILTER` is not granted."""
-        subject, refused = _subject(kind, name), dict(self._refused)
+        subject = _subject(kind, name)
+        refused = dict(self._refused)
         if kind == TOPIC:
             self.note(f"a message goes to the dead-letter topic: {reason}", name)
         else:

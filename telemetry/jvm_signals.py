@@ -23,7 +23,8 @@ def forwarding_sigterm(spark: Any, stop: Callable[[], None]) -> Iterator[None]:
     Under spark-submit the JVM is the parent process. Its shutdown hook would cancel the query at once, before a
     standby has taken over or a last batch is stored.
     """
-    java, signals = spark._jvm.java, spark._jvm.sun.misc.Signal
+    java = spark._jvm.java
+    signals = spark._jvm.sun.misc.Signal
     latch = java.util.concurrent.CountDownLatch(1)
 
     def forward() -> None:

@@ -9,7 +9,8 @@ class LogThrottle:
     """Allows one line in each interval. Not thread-safe."""
 
     def __init__(self, seconds: float) -> None:
-        self._seconds, self._quiet_until = seconds, -math.inf
+        self._seconds = seconds
+        self._quiet_until = -math.inf
 
     def allows(self, now: float) -> bool:
         """Whether to log at this monotonic time. If so, a new interval begins."""

@@ -31,8 +31,10 @@ class Refusals:
 
     def add(self, client_id: str, action: str, name: str, reason: str) -> None:
         """Note a refusal. One that repeats an earlier one only raises its count."""
-        client_id, name = shortened(client_id), name[:NAME_CHARACTERS]
-        others, count = [], 1
+        client_id = shortened(client_id)
+        name = name[:NAME_CHARACTERS]
+        others = []
+        count = 1
         for earlier in self._by_client.pop(client_id, ()):
             if (earlier.action, earlier.name, earlier.reason) == (action, name, reason):
                 count += earlier.count

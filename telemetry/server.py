@@ -46,7 +46,8 @@ class HealthCollector(Collector):
 
     def collect(self) -> Iterable[Metric]:
         """Run the checks."""
-        family, failures = self._family(), self._health.failures()
+        family = self._family()
+        failures = self._health.failures()
         for name in self._health.names:
             family.add_metric([name], float(name in failures))
         return [family]
@@ -164,7 +165,8 @@ class _Server(ThreadingMixIn, WSGIServer):
     def server_bind(self) -> None:
         """Bind without the reverse DNS lookup, which can take seconds."""
         TCPServer.server_bind(self)
-        self.server_name, self.server_port = str(self.server_address[0]), int(self.server_address[1])
+        self.server_name = str(self.server_address[0])
+        self.server_port = int(self.server_address[1])
         self.setup_environ()
 
     def process_request(self, request: Any, client_address: Any) -> None:

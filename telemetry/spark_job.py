@@ -43,7 +43,8 @@ def log_spark_errors(spark: Any) -> None:
         return getattr(spark._jvm, f"org.apache.logging.log4j.{name}")
 
     spark.sparkContext.setLogLevel("ERROR")
-    result, pattern = log4j("core.Filter$Result"), f"(?s)({'|'.join(_UNLOGGED)}).*"
+    result = log4j("core.Filter$Result")
+    pattern = f"(?s)({'|'.join(_UNLOGGED)}).*"
     unlogged = log4j("core.filter.RegexFilter").createFilter(
         pattern, None, False, result.DENY, result.NEUTRAL
     )

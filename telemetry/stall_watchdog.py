@@ -50,7 +50,8 @@ class StallWatchdog:
         """
         self._limit = math.inf if limit is None else limit
         self._listeners: list[Callable[[], None]] = []
-        self._clock, self._stalled_for = clock, stalled_for
+        self._clock = clock
+        self._stalled_for = stalled_for
         self._is_cut_off = False
         self._running_at = clock()
         self._loop = asyncio.get_running_loop()

@@ -59,7 +59,8 @@ class ApiMetrics:
 
     def answered(self, method: str, route: str | None, status: int, seconds: float) -> None:
         """Record a completed request. `route` is the path template, or None if no route matched."""
-        method, route = method if method in _METHODS else _OTHER, route or _OTHER
+        method = method if method in _METHODS else _OTHER
+        route = route or _OTHER
         self._requests.labels(method, route, status).inc()
         self._seconds.labels(method, route).observe(seconds)
         if method == "POST" and route.endswith(_LOGIN) and (reason := _REJECTIONS.get(HTTPStatus(status))):
@@ -119,7 +120,8 @@ class MetricsMiddleware:
             await self._app(scope, receive, send)
             return
         whole: FastAPI = scope["app"]  # a mounted application overwrites this entry
-        began_at, status = time.perf_counter(), int(HTTPStatus.INTERNAL_SERVER_ERROR)
+        began_at = time.perf_counter()
+        status = int(HTTPStatus.INTERNAL_SERVER_ERROR)
 
         async def sent(message: Message) -> None:
             nonlocal status

@@ -49,7 +49,8 @@ class SizeLimits:
     async def _serve_http(self, connection: HTTPConnection, receive: Receive, send: Send) -> None:
         # Reading the body here gives mounted applications the same 413, however they handle errors.
         body = bytearray()
-        limit, more_body = MAX_ANONYMOUS_BYTES, True
+        limit = MAX_ANONYMOUS_BYTES
+        more_body = True
         try:
             if (declared := int(connection.headers.get("Content-Length", 0))) > limit:
                 limit = await self._limit_allowing(declared, connection)

@@ -22,7 +22,9 @@ _FIRST_ATTEMPT_SECONDS = 10.0
 
 def await_uplinks(logs: Logs, seconds: float) -> set[str]:
     """Wait until the edges' messages so far are forwarded. Returns the edges whose messages are not."""
-    kafka, topics, deadline = logs.kafka, logs.topics, time.monotonic() + seconds
+    kafka = logs.kafka
+    topics = logs.topics
+    deadline = time.monotonic() + seconds
     uplinks = [(name, 0) for name in logs.existing if name.startswith(topics.uplink_prefix)]
     ends = logs.offsets.ends_of(uplinks) if uplinks else {}
     waiting = {name.removeprefix(topics.uplink_prefix): end for (name, _), end in ends.items()}
@@ -50,7 +52,8 @@ def await_router(logs: Logs, seconds: float, notify: Notify) -> None:
     if not has_node and router_position(logs) is None:  # the cluster has never run
         return
     notify("Waiting for the router")
-    deadline, attempt_seconds = time.monotonic() + seconds, _FIRST_ATTEMPT_SECONDS
+    deadline = time.monotonic() + seconds
+    attempt_seconds = _FIRST_ATTEMPT_SECONDS
     with closing(DrainBarrier(logs.kafka, logs.topics, lambda: time.monotonic() > deadline)) as barrier:
         while True:
             if not (held := _held_back(logs)):
@@ -79,7 +82,8 @@ def router_position(logs: Logs) -> PositionRecord | None:
 
 
 def _not_routed(held: list[str], seconds: float) -> AdminError:
-    problem, remedy = f"has not caught up within {seconds:g} s", "start it"
+    problem = f"has not caught up within {seconds:g} s"
+    remedy = "start it"
     if held:
         others = f" and {len(held) - 1} more" if held[1:] else ""
         problem = f"holds back the messages for {held[0]}{others}"

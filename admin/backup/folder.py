@@ -74,7 +74,8 @@ class Writer:
 
     def __init__(self, path: Path, notify: Notify) -> None:
         """Raises `UsageError` unless the folder is new or empty."""
-        self.path, self._notify = path, notify
+        self.path = path
+        self._notify = notify
         self.files: dict[str, File] = {}
         self._unfinished: list[Path] = []
         with _file_errors():
@@ -86,7 +87,9 @@ class Writer:
 
     def write(self, part: str, entries: Iterable[Entry]) -> None:
         """Write a part's file."""
-        path, encoder, counts = _file(self.path, part), msgspec.json.Encoder(), dict[str, int]()
+        path = _file(self.path, part)
+        encoder = msgspec.json.Encoder()
+        counts = dict[str, int]()
         tables: dict[str, int] = {}
         with _private_file(path) as file, BufferedWriter(gzip.GzipFile("", "wb", 1, file), 1 << 20) as lines:
             self._unfinished.append(path)
@@ -127,7 +130,8 @@ class Reader:
 
     def __init__(self, path: Path, notify: Notify) -> None:
         """Raises `AdminError` if it is incomplete, damaged or of a newer format."""
-        self._path, self._notify = path, notify
+        self._path = path
+        self._notify = notify
         if not path.is_dir():
             raise UsageError(f"{path} is not a folder: give the folder that `sluicemq backup` wrote.")
         if not (path / _MANIFEST).is_file():

@@ -31,7 +31,9 @@ class _Groups:
     """Collects messages by group, in a table of the scratch database."""
 
     def __init__(self, logs: Logs, scratch: sqlite3.Connection) -> None:
-        self._logs, self._scratch, self._kind = logs, scratch, type(self).__name__
+        self._logs = logs
+        self._scratch = scratch
+        self._kind = type(self).__name__
         scratch.execute("CREATE TABLE IF NOT EXISTS shared (kind TEXT, name TEXT, entry BLOB)")
         scratch.execute("CREATE INDEX IF NOT EXISTS names ON shared (kind, name)")
 
@@ -53,7 +55,8 @@ class DeviceGroups(_Groups):
 
     def __init__(self, logs: Logs, persisted: PersistedQueues, scratch: sqlite3.Connection) -> None:
         super().__init__(logs, scratch)
-        self._persisted, self._applied = persisted, applied_events(logs)
+        self._persisted = persisted
+        self._applied = applied_events(logs)
 
     def entries(self) -> Iterator[Entry]:
         """Each group that has messages, and those. Call it once the sessions are saved."""
@@ -77,7 +80,9 @@ class DeviceGroups(_Groups):
 
     def _read_states(self) -> tuple[dict[int, DispatchState], set[str]]:
         """The dispatchers' states by partition, and the groups with parked messages."""
-        topic, states, parked = self._logs.topics.share_states, dict[int, DispatchState](), set[str]()
+        topic = self._logs.topics.share_states
+        states = dict[int, DispatchState]()
+        parked = set[str]()
         for partition in self._logs.ends(topic):
             latest = {record.key(): record.value() for record in self._logs.compacted(topic, partition)}
             for key, value in latest.items():
@@ -118,7 +123,8 @@ class ApplicationGroups(_Groups):
         }
         """By topic and group."""
         for member in self._members() if self._ends else ():
-            topic, group = f"{prefix}{member.target}", member.subscribed_filter
+            topic = f"{prefix}{member.target}"
+            group = member.subscribed_filter
             if topic in self._committed and group not in self._committed[topic]:
                 name = consumer_group(logs.topics.prefix, str(member.share_group), str(member.target))
                 self._committed[topic][group] = logs.committed(name, topic)
@@ -149,7 +155,8 @@ class ApplicationGroups(_Groups):
     def _waiting(self, topic: str, partition: int, end: int, group: str) -> Iterator[Message]:
         """What was undispatched at the construction, and what members have returned since."""
         start, metadata = self._committed[topic][group].get(partition, (0, ""))
-        seen, first_end = GroupDeduplication.from_text(metadata), self._ends[topic].get(partition, 0)
+        seen = GroupDeduplication.from_text(metadata)
+        first_end = self._ends[topic].get(partition, 0)
         for message in self._logs.messages(topic, partition, start, end):
             if is_of_application_share(message.source_partition):
                 if message.filter == group:

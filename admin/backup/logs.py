@@ -28,7 +28,9 @@ class Logs:
     """Methods block, and raise `KafkaException` or `KafkaIOError`."""
 
     def __init__(self, kafka: KafkaConnection, topics: KafkaTopics, inspector: Inspector) -> None:
-        self.kafka, self.topics, self.inspector = kafka, topics, inspector
+        self.kafka = kafka
+        self.topics = topics
+        self.inspector = inspector
         self.offsets = Offsets(kafka, committed=False)
         self.ranges = RangeReader(kafka, timeout=_SECONDS)
         self.list_topics()
@@ -114,7 +116,8 @@ class Logs:
             current: dict[bytes | None, tuple[int, int, int]] = {}
             for record in self.ranges.records(topic, partition, 0, end):
                 with suppress(RecordError):  # as the coordinators do
-                    found, known = source(record), current.get(record.key())
+                    found = source(record)
+                    known = current.get(record.key())
                     if known is None or known[0] != found[0] or known[1] <= found[1]:
                         current[record.key()] = *found, offset_of(record)
             wanted = {offset for *_, offset in current.values()}

@@ -36,7 +36,9 @@ class PersistedQueues:
     """It has the messages from before its construction. The store is read later, and lacks those removed by then."""
 
     def __init__(self, logs: Logs, store: Store | None, scratch: sqlite3.Connection) -> None:
-        self._logs, self._store, self._scratch = logs, store, scratch
+        self._logs = logs
+        self._store = store
+        self._scratch = scratch
         scratch.execute("CREATE TABLE tail (key TEXT, at INTEGER, record BLOB, PRIMARY KEY (key, at))")
         self._finished: dict[str, set[int]] = defaultdict(set)
         self._received: dict[str, set[int]] = defaultdict(set)
@@ -65,7 +67,8 @@ class PersistedQueues:
         Raises:
             AdminError: The store has lost data.
         """
-        stored, cleared = self._backlog(key), self._cleared.get(key, 0)
+        stored = self._backlog(key)
+        cleared = self._cleared.get(key, 0)
         finished = self._finished.get(key, set())
         received = {at for at in stored.received if at >= cleared} - finished
         received |= self._received.get(key, set())
@@ -100,7 +103,8 @@ class PersistedQueues:
         """A member's unfinished shared messages at offsets that the store's limit has trimmed, cleared or not."""
         if not offsets:
             return
-        topic, partition = self._logs.topics.persisted, self._partition(key)
+        topic = self._logs.topics.persisted
+        partition = self._partition(key)
         position = self._positions[partition]
 
         def records(end: int) -> Iterator[Message | Event]:
@@ -125,7 +129,8 @@ class PersistedQueues:
 
     def cleared(self, key: str, offsets: range) -> Iterator[Message]:
         """A member's unfinished shared messages at some offsets, as far as a session's end has cleared them."""
-        topic, partition = self._logs.topics.persisted, self._partition(key)
+        topic = self._logs.topics.persisted
+        partition = self._partition(key)
 
         def records(end: int) -> Iterator[Message | Event]:
             found = self._logs.queue_records(topic, partition, offsets.start, end)
@@ -150,7 +155,8 @@ class PersistedQueues:
         """Those of some members' late messages, by offset, that a session's end has cleared or that came after it."""
         for key in late:
             yield from (record for record in self.take(key)[0] if is_group(record.filter))
-        topic, found = self._logs.topics.persisted, defaultdict[str, list[Message | Event]](list)
+        topic = self._logs.topics.persisted
+        found = defaultdict[str, list[Message | Event]](list)
         for partition in sorted(set(map(self._partition, late))):
             start = min(min(offsets) for key, offsets in late.items() if self._partition(key) == partition)
             for record in self._logs.queue_records(
@@ -208,18 +214,21 @@ class PersistedQueues:
     def _fold(self, is_wanted: Callable[[Message | Event], bool]) -> None:
         topic = self._logs.topics.persisted
         for partition, end in self._logs.ends(topic).items():
-            fold, size = PartitionFold(self._positions[partition]), 0
+            fold = PartitionFold(self._positions[partition])
+            size = 0
             records = filter(is_wanted, self._logs.queue_records(topic, partition, fold.next_offset, end))
             for _, clients in groupby(records, attrgetter("offset")):
                 fold.take_all(record := list(clients))
                 size += memory_of(record)
                 if size > _FOLDED_BYTES:
-                    fold, size = PartitionFold(self._apply(fold, partition), fold.repeats), 0
+                    fold = PartitionFold(self._apply(fold, partition), fold.repeats)
+                    size = 0
             fold.skip_to(end)
             self._positions[partition] = self._apply(fold, partition)
 
     def _apply(self, fold: PartitionFold, partition: int) -> Position:
-        batch, scratch = fold.batch(), self._scratch
+        batch = fold.batch()
+        scratch = self._scratch
         for key, changes in batch.clients.items():
             if changes.cleared is not None:
                 self._cleared[key] = changes.cleared

@@ -32,7 +32,8 @@ class Queues:
     """The messages that were queued at its construction. Read `of_sessions` first, then `of_groups`."""
 
     def __init__(self, logs: Logs, store: Store | None, scratch: sqlite3.Connection) -> None:
-        self._logs, topics = logs, logs.topics
+        self._logs = logs
+        topics = logs.topics
         self._application_groups = ApplicationGroups(logs, scratch)
         logs.list_topics()  # a new member may have been given older messages
         applications = [(name, 0) for name in logs.existing if name.startswith(topics.application_prefix)]
@@ -68,7 +69,8 @@ class Queues:
             retention = self._logs.retention(self._logs.topics.application(session.client_id))
         else:
             messages, received = self._persisted.take(session.client_id)
-        sent, history = set(session.record.sent), session.record.history
+        sent = set(session.record.sent)
+        history = session.record.history
         changes = Changes(history, session.subscriptions) if history else None
         last_sent_as = {session.packet_id(offset): offset for offset in sorted(sent)}
         # A PUBREC whose packet id was used again is complete.
@@ -92,7 +94,8 @@ class Queues:
                     queued.headers = with_version(queued.headers, 0)
             else:
                 later = changes.count_later(message)
-                is_wanted, queued.headers = later is not None, with_version(queued.headers, later or 0)
+                is_wanted = later is not None
+                queued.headers = with_version(queued.headers, later or 0)
             if is_wanted or queued.packet_id is not None:
                 yield queued
 
@@ -102,7 +105,8 @@ class Queues:
         return self._unfinished(session.client_id, progress), set(progress.received)
 
     def _returning(self, returning: Returning) -> Iterator[Message]:
-        pending, sent = returning.pending, set(returning.pending.sent)
+        pending = returning.pending
+        sent = set(returning.pending.sent)
         if pending.client_type == APPLICATION:
             queue = self._unfinished(returning.client_id, pending.progress, pending.end)
         elif pending.end is None:
@@ -118,8 +122,10 @@ class Queues:
 
     def _unfinished(self, client_id: str, progress: Progress, before: int | None = None) -> Iterator[Message]:
         """The messages in an APPLICATION's topic that need a PUBLISH."""
-        topic, repeats = self._logs.topics.application(client_id), Repeats.from_json(progress.marks)
-        end, is_unfinished = self._ends.get((topic, 0), 0), unfinished(progress)
+        topic = self._logs.topics.application(client_id)
+        repeats = Repeats.from_json(progress.marks)
+        end = self._ends.get((topic, 0), 0)
+        is_unfinished = unfinished(progress)
         for message in self._logs.messages(
             topic, 0, progress.floor, end if before is None else min(end, before)
         ):

@@ -138,7 +138,8 @@ class _Logs:
     """Appends records, and knows each one's offset at once, because nothing else writes."""
 
     def __init__(self, administration: TopicAdministration, is_repeated: bool) -> None:
-        self._administration, self._kafka = administration, administration.admin.connection
+        self._administration = administration
+        self._kafka = administration.admin.connection
         self.is_repeated = is_repeated
         self._offsets = Offsets(self._kafka, committed=False)
         self._ends: dict[str, dict[int, int]] = {}
@@ -249,7 +250,9 @@ class _Queues:
     """Writes sessions and groups, each after its messages, whose offsets it names."""
 
     def __init__(self, logs: _Logs, topics: KafkaTopics, partitioner: TopicPartitioner) -> None:
-        self._logs, self._topics, self._partitioner = logs, topics, partitioner
+        self._logs = logs
+        self._topics = topics
+        self._partitioner = partitioner
 
     def restore(self, entries: Iterable[Entry]) -> None:
         entries = iter(entries)
@@ -273,7 +276,8 @@ class _Queues:
             owner = following[0] if following else None
 
     def _group(self, group: Group, messages: Iterable[Queued]) -> None:
-        key, share = group.filter.encode(), parse_share(group.filter)
+        key = group.filter.encode()
+        share = parse_share(group.filter)
         if group.is_of_applications and share is not None:
             # As messages that a member has returned, which the topic's other groups skip.
             topic = self._topics.application_share(share.filter)
@@ -289,7 +293,8 @@ class _Queues:
             self._enqueue(queue, message)
 
     def _session(self, session: Session, messages: Iterable[Queued]) -> None:
-        client_id, is_application = session.client_id, session.client_type == APPLICATION
+        client_id = session.client_id
+        is_application = session.client_type == APPLICATION
         if is_application:
             topic = self._topics.of_application(client_id, session.retention)
             self._logs.create(topic)
@@ -302,7 +307,8 @@ class _Queues:
         received = tuple(queue.packet_ids)
         if received and not is_application:
             self._event(queue, EventKind.RECEIVED, received)
-        filters, has_left_group = {subscription.filter for subscription in session.subscriptions}, False
+        filters = {subscription.filter for subscription in session.subscriptions}
+        has_left_group = False
         for message in messages:
             self._enqueue(queue, message, message.packet_id)
             has_left_group |= is_group(message.filter) and message.filter not in filters
@@ -354,7 +360,8 @@ class _Queues:
         self._logs.append(queue.topic, queue.key, value, list(headers), queue.partition)
 
     def _enqueue(self, queue: _Queue, message: Queued, packet_id: int | None = None) -> None:
-        topic, offset = message.topic.encode(), self._logs.ends(queue.topic)[queue.partition]
+        topic = message.topic.encode()
+        offset = self._logs.ends(queue.topic)[queue.partition]
         if message.is_retained_copy:
             source = encode_id(retained_record.COPIES + self._partitioner.partition(topic), 0)
         else:  # its own offset, because deduplication needs ids that ascend

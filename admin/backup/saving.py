@@ -63,7 +63,8 @@ def save(
             ClockWatch(kafka, topics).check()  # connected sessions are saved as having ended now
         settings = SettingsLog(kafka, topics).read()
         _check_store(logs, settings, store)
-        writer, was_quiet = stack.enter_context(closing(Writer(path, notify))), not _running_nodes(settings)
+        writer = stack.enter_context(closing(Writer(path, notify)))
+        was_quiet = not _running_nodes(settings)
         if database is not None:
             writer.write(folder.IDENTITY, (Row(*row) for row in dump_rows(database)))
         # In the order in which messages move, so that one which moves meanwhile is saved twice and not never.

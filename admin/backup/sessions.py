@@ -103,7 +103,8 @@ class StoredSession:
         """The will whose delay is running."""
         for part in self.parts:
             if isinstance(part, StoredWill) and part.connection == self.record.connection:
-                will, due_at_ms = part.will, part.due_at_ms
+                will = part.will
+                due_at_ms = part.due_at_ms
                 if self.record.state == LINGERING:
                     due_at_ms = self.record.ended_at_ms + 1_000 * will.delay
                 if due_at_ms is not None:
@@ -151,7 +152,8 @@ def queued_late(logs: Logs, applied: dict[int, int]) -> dict[str, set[int]]:
 
 
 def _events(logs: Logs, partition: int, applied: dict[int, int]) -> Iterator[tuple[str, SessionEvent]]:
-    topic, start = logs.topics.session_requests, applied.get(partition, 0)
+    topic = logs.topics.session_requests
+    start = applied.get(partition, 0)
     for record in logs.ranges.records(topic, partition, start, logs.offsets.end(topic, partition)):
         with suppress(RecordError):
             client_id, _ = session_record.decode_key(record.key())
@@ -162,11 +164,14 @@ class _Partition:
     """One partition's sessions. Only those with events are loaded into the owner's state machine."""
 
     def __init__(self, logs: Logs, partition: int, now_ms: int) -> None:
-        self._owner, self._loaded, self._now_ms = Ownership(), set[str](), now_ms
+        self._owner = Ownership()
+        self._loaded = set[str]()
+        self._now_ms = now_ms
         clients = self._clients = defaultdict[str, _Parts](dict)
         for stored in logs.compacted(logs.topics.sessions, partition):
             with suppress(RecordError):  # as the owners do
-                key, value = stored.key(), stored.value()
+                key = stored.key()
+                value = stored.value()
                 client_id, part = session_record.decode_key(key)
                 if value is not None:
                     clients[client_id][part] = session_record.decode(key, value, record_headers(stored))

@@ -30,7 +30,9 @@ class Target:
     """The cluster that a backup is restored to."""
 
     def __init__(self, administration: TopicAdministration, topics: KafkaTopics, manifest: Manifest) -> None:
-        self._administration, self._topics, self._manifest = administration, topics, manifest
+        self._administration = administration
+        self._topics = topics
+        self._manifest = manifest
         self.kafka = administration.admin.connection
         self._log = SettingsLog(self.kafka, topics)
         self._found = administration.states(topics)
@@ -47,7 +49,8 @@ class Target:
 
     def check(self, partitions: int | None, store: Store | None, database: Database | None) -> None:
         """Raise `AdminError` unless it is empty, or holds only an interrupted restore of this backup."""
-        topics, found = self._topics, self._found
+        topics = self._topics
+        found = self._found
         where = f"The cluster with the prefix {topics.prefix} at {self.kafka}"
         if self._interrupted not in ("", self._manifest.id):
             raise AdminError(
@@ -85,7 +88,9 @@ class Target:
         self, partitions: int | None, client_partitions: int | None, replication: int, notify: Notify
     ) -> OrderingRules:
         """Create the missing topics, and mark the cluster as incomplete. Returns its ordering rules."""
-        administration, topics, manifest = self._administration, self._topics, self._manifest
+        administration = self._administration
+        topics = self._topics
+        manifest = self._manifest
         saved = OrderingRules(tuple(manifest.ordering_rules))
         establish_rules(administration, topics, None if self._found else saved, replication)
         wanted = shared_topics(topics, self._found, partitions or DEFAULT_PARTITIONS, client_partitions)
@@ -108,7 +113,8 @@ class Target:
 
     def _is_in_use(self, store: Store) -> bool:
         """This cluster's own sink may have run since an earlier attempt; it will apply the next one too."""
-        store_id, own = IdentifiedStore(store, "").read_id(), self._log.settings.get(STORE)
+        store_id = IdentifiedStore(store, "").read_id()
+        own = self._log.settings.get(STORE)
         if self.is_repeated and own and own.value == store_id:
             return False
         return bool(store_id or store.partition_position(0))

@@ -107,7 +107,8 @@ def administration(
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     configure_logs(telemetry.log_format, telemetry.log_level, part="admin")
     single_sign_on = configured_single_sign_on()
-    names, connection = topic_names(topic_prefix), None
+    names = topic_names(topic_prefix)
+    connection = None
     topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
     if kafka or kafka_config or configured_text(CONFIG_VARIABLE):
         followed = [names.sessions, names.subscriptions, names.retained, names.delayed]

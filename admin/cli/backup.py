@@ -61,7 +61,8 @@ def backup(
     It runs beside traffic. With all gateways and coordinators stopped and the router running, the copy is exact.
     """
     _require_existing(store, database)
-    topics, connection = topic_names(topic_prefix), checked_connection(kafka, kafka_config)
+    topics = topic_names(topic_prefix)
+    connection = checked_connection(kafka, kafka_config)
     with _opened(store, topics.prefix, database) as (sessions, identity):
         manifest = saving.save(directory, connection, topics, sessions, identity, router_timeout, notify)
     exactness = "exact" if manifest.is_exact else "not exact: see docs/backup.md"
@@ -99,7 +100,8 @@ def restore(
     if database_only:
         out.print(f"Restored {_summary(_restore_database(directory, database))}.")
         return
-    topics, connection = topic_names(topic_prefix), checked_connection(kafka, kafka_config)
+    topics = topic_names(topic_prefix)
+    connection = checked_connection(kafka, kafka_config)
     with _opened(store, topics.prefix, database) as (sessions, identity):
         replication = replication_factor or AUTOMATIC
         manifest = restoring.restore(

@@ -78,7 +78,8 @@ class _LazyCommands(UserDict[str, Any]):
 def _load(name: str) -> Any:
     module_name, _, attribute = _COMMANDS[name].partition(":")
     module = import_module(f"admin.cli.{module_name}")
-    command, parent = getattr(module, attribute), typer.Typer(rich_markup_mode=None)
+    command = getattr(module, attribute)
+    parent = typer.Typer(rich_markup_mode=None)
     if isinstance(command, typer.Typer):
         parent.add_typer(command, name=name)
     elif name == "submit":  # passes unknown options on

@@ -54,7 +54,8 @@ def _apply(context: typer.Context, file: Path | None) -> None:
     startup.warn_unknown(unknown, log_format)
     defaults: dict[str, Any] = {}
     for parameter in context.command.params:
-        name, variable = parameter.name or "", str(parameter.envvar)
+        name = parameter.name or ""
+        variable = str(parameter.envvar)
         if variable in SETTINGS:
             # A function, which --help does not print: a URL may have a password.
             if (value := startup.configured_text(variable)) is not None:

@@ -68,7 +68,8 @@ def import_mosquitto(
     """Add or update users from a Mosquitto password file, all or nothing. Devices keep their passwords."""
     from identity.imports.mosquitto import migration
 
-    passwords, rules = import_lines(password_file), import_lines(acl) if acl else None
+    passwords = import_lines(password_file)
+    rules = import_lines(acl) if acl else None
     with identity_database(database) as stored:
         report = migration.import_mosquitto(stored.credentials, passwords, rules, dry_run=dry_run)
     print_report(report, f"added {report.added} and replaced {report.replaced}", dry_run=dry_run)

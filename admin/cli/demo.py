@@ -77,7 +77,8 @@ def demo(
 
 def _run_on_new_stack(readings: list[Reading], rate: int, options: StackOptions) -> None:
     """Run the demo, then delete the data folder unless it failed."""
-    data, keep = options.data, False
+    data = options.data
+    keep = False
     try:
         with embedded_stack(options, notify) as stack:
             keep = not _run(readings, rate, stack)

@@ -61,7 +61,8 @@ def integrate(
     A second worker with the same file stands by for the bridges and webhooks. Each prints `INTEGRATING {json}` when
     every integration has made its first attempt. Bridges and webhooks need Kafka only to report their state.
     """
-    telemetry, topics = read_telemetry(listen_metrics, log_format, log_level), topic_names(topic_prefix)
+    telemetry = read_telemetry(listen_metrics, log_format, log_level)
+    topics = topic_names(topic_prefix)
     tables = _with_gateways(read_integrations(file), broker)
     integrations = build_integrations(tables)
     has_job = kafka_job and bool(tables.to_kafka or tables.from_kafka)

@@ -98,7 +98,9 @@ def _payload(payload: bytes) -> Text:
     try:
         text = payload.decode()
     except UnicodeDecodeError:
-        shown, is_whole = payload[: _PREVIEW_CHARS // 3].hex(" "), len(payload) <= _PREVIEW_CHARS // 3
+        shown = payload[: _PREVIEW_CHARS // 3].hex(" ")
+        is_whole = len(payload) <= _PREVIEW_CHARS // 3
     else:
-        shown, is_whole = text[:_PREVIEW_CHARS], len(text) <= _PREVIEW_CHARS
+        shown = text[:_PREVIEW_CHARS]
+        is_whole = len(text) <= _PREVIEW_CHARS
     return plain(shown) if is_whole else plain(shown).append(f" … ({len(payload)} bytes)", style="dim")

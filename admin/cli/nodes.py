@@ -71,7 +71,8 @@ def _cluster(kafka: KafkaConnection, prefix: str) -> Iterator[ObservedCluster]:
 
 def _follow(cluster: ObservedCluster, node: str, rate: float, *, until_empty: bool) -> None:
     """Print the node's reports until they show the request, and if wanted until it has no clients."""
-    reports, shown = set[int](), None
+    reports = set[int]()
+    shown = None
     while True:
         state, seen = next(report for report in cluster.states.view.gateways() if report[0].node == node)
         reports.add(state.at_ms)

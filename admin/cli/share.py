@@ -89,7 +89,8 @@ def list_entities(
 ) -> None:
     """List the shared-subscription topics. Showing the filter of a hashed topic name needs the database."""
     with _opened(kafka, kafka_config, topic_prefix, database) as entities:
-        found, stored = entities.list(), entities.stored
+        found = entities.list()
+        stored = entities.stored
     columns: list[str | Column] = ["filter", "partitions", Column("Kafka topic", no_wrap=True)]
     table = Table(*columns) if stored is None else Table(*columns, "mismatch")
     for entity in found:

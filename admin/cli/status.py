@@ -134,7 +134,8 @@ def _live(cluster: ObservedCluster, interval: float) -> None:
     from rich.live import Live
 
     cluster.overview()  # fail before switching to the alternate screen
-    page, tick = _page(cluster), threading.Event()
+    page = _page(cluster)
+    tick = threading.Event()
     try:
         with Live(page.render(out.width), console=out, screen=True, auto_refresh=False) as live:
             while not tick.wait(interval):

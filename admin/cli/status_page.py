@@ -99,7 +99,8 @@ class Page:
         table.add_column(style="bold", width=_LABEL_WIDTH)
         table.add_column(width=_VALUE_WIDTH)
         table.add_column()
-        messages, sessions = overview.messages, overview.sessions
+        messages = overview.messages
+        sessions = overview.sessions
         table.add_row("in", f"{number(messages.in_per_s)} messages/s", _chart(self._received, chart))
         table.add_row("out", f"{number(messages.out_per_s)} messages/s", _chart(self._sent, chart))
         dropped = Text(f"{number(messages.dropped_per_s)} messages/s")
@@ -234,7 +235,8 @@ def dropped_of_one(drops: MostDropped) -> Text:
 
 def _connects(nodes: Sequence[Node]) -> Iterator[Text]:
     for node in nodes:
-        admission, turned_away = node.admission, node.counters.get("connects_turned_away", 0)
+        admission = node.admission
+        turned_away = node.counters.get("connects_turned_away", 0)
         if node.state == "living" and admission and (admission.waiting or turned_away):
             line = (
                 f"{number(admission.waiting)} waiting, oldest {_span(admission.longest_wait_s)},"

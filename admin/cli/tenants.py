@@ -88,7 +88,8 @@ def change_limits(
     }
     if all(text is None for text in given.values()):
         raise UsageError("Give --sessions, --retained, --retained-bytes or --publish-rate.")
-    name, topics = tenant_named(mount_point), topic_names(topic_prefix)
+    name = tenant_named(mount_point)
+    topics = topic_names(topic_prefix)
     connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
     with admin_errors():
         log = SettingsLog(connection, topics).read()

@@ -139,8 +139,10 @@ def create(
     Exit status 1 if one of them exists with other partitions or settings. Differences in replication or segment size,
     and in other topics under the prefix, are only warnings.
     """
-    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config, retention)
-    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
+    names = topic_names(topic_prefix)
+    overrides = topic_overrides(topic_config, retention)
+    rules = ordering_rules(ordering_rule)
+    node_topics = _node_topics(names, node, role)
     counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         topics = _shared_topics(administration, names, counts, devices) + node_topics
@@ -184,8 +186,10 @@ def check(
 
     Exit status 1 if a requirement is unmet, or a topic is missing or has other partitions, replication or settings.
     """
-    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config, retention)
-    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
+    names = topic_names(topic_prefix)
+    overrides = topic_overrides(topic_config, retention)
+    rules = ordering_rules(ordering_rule)
+    node_topics = _node_topics(names, node, role)
     counts = partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         admin = administration.admin
@@ -223,7 +227,8 @@ def repair(
 
     Exit status 1 if a difference needs a decision: a missing topic, a partition count, or a shorter retention.
     """
-    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config, retention)
+    names = topic_names(topic_prefix)
+    overrides = topic_overrides(topic_config, retention)
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         audit = _audit(administration, names, replication_factor, max_packet_size)
         obstacles = {

@@ -271,7 +271,8 @@ def open_clients(kafka: Kafka, prefix: str, open_store: Callable[[], Store] | No
     """
     topics = KafkaTopics(prefix)
     view, following = follow_cluster(kafka, topics)
-    waiting, writer = QueuedMessages(kafka, topics, open_store), Writer(kafka)
+    waiting = QueuedMessages(kafka, topics, open_store)
+    writer = Writer(kafka)
     watch = TopicWatch(view, partial(read_publishes, kafka, topics.publishes))
     following.start()
     return AdministeredClients(

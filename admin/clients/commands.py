@@ -49,7 +49,9 @@ class Commands:
     """Sends commands through Kafka. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, writer: Writer) -> None:
-        self._kafka, self._topics, self._writer = kafka, topics, writer
+        self._kafka = kafka
+        self._topics = topics
+        self._writer = writer
         self._lock = threading.Lock()
         self._has_topic = False
 
@@ -96,7 +98,8 @@ class Commands:
                 self._has_topic = True
 
     def _await(self, answers: Iterator[Message | None], command: str) -> CommandAnswer:
-        began_at, kafka = time.monotonic(), round_trip(self._kafka)
+        began_at = time.monotonic()
+        kafka = round_trip(self._kafka)
         while time.monotonic() - began_at < (seconds := kafka.limit(TIMEOUT_SECONDS, ROUND_TRIPS)):
             message = next(answers)
             if message is None:

@@ -84,8 +84,10 @@ class KafkaFollower:
             views: The record handler of each topic, called in offset order within a partition.
             lock: Held while records are applied.
         """
-        self._kafka, self._views = kafka, views
-        self._round_trip, self._backoff = round_trip(kafka), Backoff()
+        self._kafka = kafka
+        self._views = views
+        self._round_trip = round_trip(kafka)
+        self._backoff = Backoff()
         self._changed = threading.Condition(lock)
         self._positions: dict[tuple[str, int], int] = {}
         self._ends: dict[tuple[str, int], int] = {}
@@ -120,12 +122,14 @@ class KafkaFollower:
                 state = UNREACHABLE
                 detail = self._kafka_error or f"Kafka at {self._kafka} has not answered for {elapsed:.0f} s"
             elif self._reader_failure:
-                state, detail = UNREACHABLE, self._reader_failure
+                state = UNREACHABLE
+                detail = self._reader_failure
             elif self._loaded_in_ms is None:
                 state = LOADING
                 detail = f"the cluster view is loading: {self._read} records read, {behind} remaining"
             else:
-                state, detail = UP, ""
+                state = UP
+                detail = ""
             return ViewStatus(state, detail, self._read, behind, self._loaded_in_ms)
 
     def wait_for(self, predicate: Callable[[], bool], seconds: float) -> bool:

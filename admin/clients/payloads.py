@@ -34,7 +34,8 @@ class Payloads:
     """Reads complete retained messages from Kafka by offset. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topic = kafka, topics.retained
+        self._kafka = kafka
+        self._topic = topics.retained
         self._previews: dict[Place, str] = {}
         """Of the latest calls, because a page asks for the same ones every few seconds."""
 

@@ -72,7 +72,9 @@ class Publisher:
     """Publishes through the delayed-message log. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, writer: Writer) -> None:
-        self._kafka, self._topic, self._writer = kafka, topics.delayed, writer
+        self._kafka = kafka
+        self._topic = topics.delayed
+        self._writer = writer
 
     def publish(self, record: PublishRecord) -> int:
         """Publish a message, or schedule a `$delayed/` one, and return its due time in Unix ms.
@@ -116,7 +118,8 @@ class Publisher:
 
     def _await_published(self, key: bytes, partition: int, offset: int) -> None:
         """Wait for the message's tombstone, which commits in the same transaction as the publish."""
-        began_at, kafka = time.monotonic(), round_trip(self._kafka)
+        began_at = time.monotonic()
+        kafka = round_trip(self._kafka)
         with closing(follow(self._kafka, TopicPartition(self._topic, partition, offset + 1))) as records:
             while time.monotonic() - began_at < (seconds := kafka.limit(TIMEOUT_SECONDS, ROUND_TRIPS)):
                 message = next(records)

@@ -90,7 +90,8 @@ class RetainedMessages:
             RecordError: The record is malformed.
         """
         found = retained_record.decode(key, value, headers)
-        record, size = found.record, len(found.record.payload)
+        record = found.record
+        size = len(found.record.payload)
         charged = charged_bytes(record)
         record.payload = _PAYLOAD if size else _NO_PAYLOAD
         if (properties := record.properties) is not NO_PROPERTIES:

@@ -108,7 +108,8 @@ class SubscriptionsView:
 
     def find(self, query: SubscriptionQuery, offset: int, limit: int) -> tuple[int, list[SubscriptionRecord]]:
         """The number of matches, and one page of them."""
-        names, options = self._matching(query), self._options
+        names = self._matching(query)
+        options = self._options
         by = SORTS[query.sort]
         if by is not None:
             names = sorted(names, key=lambda name: by(name, options[name]), reverse=query.descending)  # type: ignore[arg-type,return-value] # each sorts by one type
@@ -118,7 +119,9 @@ class SubscriptionsView:
 
     def share_groups(self, search: str = "") -> list[ShareGroup]:
         """The groups that have members, sorted; `search` is a `search.matcher` pattern for the whole filter."""
-        names, is_match, groups = self._names.ordered(self._options), matcher(search), []
+        names = self._names.ordered(self._options)
+        is_match = matcher(search)
+        groups = []
         shared = map(self._record, names[_starting(names, SHARE_PREFIX)])
         for (group, filter), records in groupby(shared, lambda record: (record.share_group, record.filter)):
             members = list(records)

@@ -49,7 +49,8 @@ class TopicTree:
     """Not thread-safe. A message costs one entry, whatever its depth: branches are summed only when they are shown."""
 
     def __init__(self, filter: str, began_at_ms: int) -> None:
-        self.filter, self.began_at_ms = filter, began_at_ms
+        self.filter = filter
+        self.began_at_ms = began_at_ms
         self.topics: dict[str, Latest] = {}
         self.is_full = False
         """Whether a topic has been left out."""
@@ -86,7 +87,8 @@ def visible_branches(topics: Iterable[tuple[str, Latest]], opened: Collection[st
     """The top level and the children of open branches, each before its own children. They have no `value` yet."""
     branches: dict[str, Branch] = {}
     for topic, latest in topics:
-        end, depth = -1, 0
+        end = -1
+        depth = 0
         while True:
             end = topic.find("/", end + 1)
             path = topic if end < 0 else topic[:end]

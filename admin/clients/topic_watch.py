@@ -61,7 +61,8 @@ class TopicWatch:
 
     def __init__(self, view: ClusterView, read: Callable[[Callable[[Batch], None]], Stop]) -> None:
         """`read` starts the reader."""
-        self._view, self._read = view, read
+        self._view = view
+        self._read = read
         self._watches: dict[str, _Watch] = {}
         self._lock = threading.Lock()
         """For the trees."""

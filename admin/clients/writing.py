@@ -44,14 +44,16 @@ class Writer:
             )  # fmt: skip
         except BufferError:
             raise KafkaException(KafkaError(KafkaError._QUEUE_FULL)) from None
-        began_at, kafka = time.monotonic(), round_trip(self._kafka)
+        began_at = time.monotonic()
+        kafka = round_trip(self._kafka)
         while reports.empty() and time.monotonic() - began_at < kafka.patience(_ROUND_TRIPS):
             producer.poll(_POLL_SECONDS)
         try:
             error, message = reports.get_nowait()
         except queue.Empty:
             producer.purge(blocking=False)  # it would retry for ever
-            error, message = KafkaError(KafkaError._TIMED_OUT), None
+            error = KafkaError(KafkaError._TIMED_OUT)
+            message = None
         if error is not None or message is None:
             self._discard(producer)  # the error may be fatal to this producer
             raise KafkaException(error)

@@ -124,7 +124,8 @@ class ObservedCluster:
         Raises:
             KafkaUnavailableError: Kafka is unavailable.
         """
-        versions, topic = table_version(self.states.view), self.names.subscriptions
+        versions = table_version(self.states.view)
+        topic = self.names.subscriptions
         ends = self.kafka.ends((topic, number) for number in range(len(versions)))
         return [
             TablePartition(number, version, ends.get((topic, number)))

@@ -77,10 +77,13 @@ class DeadLetters:
     """Those of one integration. The methods block, and raise `ClusterError`."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, name: str) -> None:
-        self._kafka, self._topics, self._name = kafka, topics, name
+        self._kafka = kafka
+        self._topics = topics
+        self._name = name
         self._client_id = integration_session.client_id(name)
         self._topic = topics.application(integration_session.dead_letters_client_id(name))
-        self._offsets, self._ranges = Offsets(kafka), RangeReader(kafka)
+        self._offsets = Offsets(kafka)
+        self._ranges = RangeReader(kafka)
 
     def offsets(self) -> range:
         """Where they are. Not every offset has one."""
@@ -135,7 +138,10 @@ class DeadLetters:
 
     def resend(self, letters: Iterable[DeadLetter]) -> int:
         """Append them to the integration's queue, which nobody else reads. Returns their number."""
-        remaining, count, ids, is_complete = iter(letters), 0, list[str](), False
+        remaining = iter(letters)
+        count = 0
+        ids = list[str]()
+        is_complete = False
         try:
             with self._kafka_errors(), closing(BatchWriter(self._kafka)) as writer:
                 while batch := [letter.document for letter in islice(remaining, _BATCH)]:
@@ -152,7 +158,8 @@ class DeadLetters:
         return count
 
     def _append(self, writer: BatchWriter, batch: list[Document]) -> None:
-        queue, reports = self._topics.application(self._client_id), list[KafkaError | None]()
+        queue = self._topics.application(self._client_id)
+        reports = list[KafkaError | None]()
         with writer.batch() as produce:
             for letter in batch:
                 try:
@@ -184,7 +191,9 @@ class DeadLetters:
         self, records: Iterable[Message], stop: float = float("inf")
     ) -> Iterator[tuple[int, int, Document]]:
         """A letter's parts follow each other, because one client publishes them in order."""
-        first, parts, next_label = 0, list[bytes](), b""
+        first = 0
+        parts = list[bytes]()
+        next_label = b""
         for record in records:
             if not parts and offset_of(record) >= stop:
                 return
@@ -195,14 +204,16 @@ class DeadLetters:
             id, _, position = label.rpartition(b" ")
             part, _, count = position.partition(b"/")
             if part == b"1":
-                first, parts = offset_of(record), []
+                first = offset_of(record)
+                parts = []
             elif label != next_label or not parts:
                 parts = []
                 continue
             parts.append(record.value() or b"")
             next_label = b"%s %d/%s" % (id, len(parts) + 1, count)
             if part == count:
-                text, parts = b"".join(parts), []
+                text = b"".join(parts)
+                parts = []
                 with suppress(RecordError):  # a hook has changed it
                     if first < stop:
                         yield first, record.timestamp()[1], decode_letter(text)

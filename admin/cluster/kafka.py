@@ -124,6 +124,7 @@ class KafkaObserver:
             raise
 
     def _drop(self) -> None:
-        inspector, self._inspector = self._inspector, None
+        inspector = self._inspector
+        self._inspector = None
         if inspector is not None:
             inspector.close()

@@ -135,7 +135,8 @@ def nodes_of(view: StateView) -> list[Node]:
 
 def router_of(view: StateView) -> RouterDetails:
     """The router's details, without the subscription log's end offsets."""
-    found, short = view.router(), summary(view)
+    found = view.router()
+    short = summary(view)
     state = found[0] if found else None
     return RouterDetails(
         state=router_state(*found) if found else UNKNOWN,

@@ -184,7 +184,8 @@ def _of_gateways(view: StateView) -> Iterator[Problem]:
 
 
 def _of_routers(view: StateView) -> Iterator[Problem]:
-    routers, active = view.routers(), view.active_router()
+    routers = view.routers()
+    active = view.active_router()
     for state, seen in routers:
         who = f"Router {state.router_id}" if len(routers) > 1 and state.router_id else _ROUTER
         if seen.liveness == UNRESPONSIVE:
@@ -258,7 +259,8 @@ def _of_sinks(view: StateView) -> Iterator[Problem]:
 
 def _of_integrations(view: StateView) -> Iterator[Problem]:
     for name, workers in view.integrations().items():
-        who, forget = f"Integration {name}", f", or run `sluicemq status --forget-integration {name}`"
+        who = f"Integration {name}"
+        forget = f", or run `sluicemq status --forget-integration {name}`"
         state, seen = current_worker(workers)
         running = running_workers(workers)
         if seen.liveness == UNRESPONSIVE:

@@ -31,7 +31,9 @@ class Questions:
     """Each method blocks until the answer arrives, and raises a `ClusterError` if there is none. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, states: StateView) -> None:
-        self._kafka, self._topics, self._states = kafka, topics, states
+        self._kafka = kafka
+        self._topics = topics
+        self._states = states
         self._writer = Writer(kafka)
 
     def activity(self, node: str, client_id: str, topic: str | None = None) -> ClientActivity:

@@ -34,9 +34,11 @@ def describe(usage: QuotaUsage) -> str:
         size(amount) if usage.setting.endswith("_BYTES") else f"{amount:,}"
         for amount in (usage.used, usage.limit)
     )
-    whose, remedy = "", "remove some"
+    whose = ""
+    remedy = "remove some"
     if usage.client_id is not None:
-        whose, remedy = f" of client {usage.client_id!r}", "check the client"
+        whose = f" of client {usage.client_id!r}"
+        remedy = "check the client"
     state = "full" if usage.ratio >= 1 else "nearly full"
     return (
         f"The quota of {_SUBJECTS[usage.setting]}{whose} is {state} ({used} of {limit}), and what exceeds it is"

@@ -129,7 +129,8 @@ class Readers:
 
     def _router(self, ends: Mapping[Place, int], partitions: Mapping[str, int]) -> Reader:
         """The router's lag as of the latest probes, which slightly overstates it under load."""
-        topic, router = self._names.publishes, self._states.router()
+        topic = self._names.publishes
+        router = self._states.router()
         known = [state.router.routed for state, seen in self._states.gateways() if seen.liveness == ALIVE]
         known += [router[0].routed] if router is not None else []
         lags = []

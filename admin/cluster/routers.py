@@ -30,7 +30,8 @@ class RouterInstance:
 
 def routers_of(view: StateView) -> list[RouterInstance]:
     """All routers, by id."""
-    active, found = view.active_router(), []
+    active = view.active_router()
+    found = []
     for router, seen in view.routers():
         is_active = active is not None and active[0].router_id == router.router_id
         state = UNRESPONSIVE if seen.liveness == UNRESPONSIVE else router.state

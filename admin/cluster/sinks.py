@@ -80,7 +80,8 @@ class Sinks:
 
     def names(self) -> dict[str, str]:
         """The sinks with a configured database, and the Kafka topic that each reads."""
-        urls, topics = self._urls, self._topics
+        urls = self._urls
+        topics = self._topics
         sinks = {
             "sink of persistent sessions": (urls.store, topics.persisted),
             "sink of messages": (urls.messages, topics.publishes),

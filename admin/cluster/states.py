@@ -182,7 +182,8 @@ class StateReader(States):
         self._loaded = threading.Event()
         self._offsets = Offsets(kafka, committed=False, timeout=_END_QUERY_SECONDS)
         self._first_end: int | None = None
-        self._began_at, self._round_trip = time.monotonic(), round_trip(kafka)
+        self._began_at = time.monotonic()
+        self._round_trip = round_trip(kafka)
         self._reader = LogReader(
             kafka, "states", self._take, with_ends=True, overrides={"error_cb": self._failed}
         )

@@ -17,8 +17,10 @@ from sluicemq.formats.errors import RecordError
 
 def unforwarded_records(kafka: Kafka, topics: KafkaTopics, node: str, edge: StoredEdge | None) -> int:
     """The uplink's records with messages that no coordinator has taken. Raises `KafkaException`."""
-    topic, count = topics.uplink(node), 0
-    start, end = edge.state.next_offset if edge else 0, Offsets(kafka).end(topic)
+    topic = topics.uplink(node)
+    count = 0
+    start = edge.state.next_offset if edge else 0
+    end = Offsets(kafka).end(topic)
     for record in RangeReader(kafka).records(topic, 0, start if start <= end else 0, end):
         with suppress(RecordError):
             count += envelope.read_envelope(record_headers(record)).kind in (envelope.PUBLISH, SPOOLED)

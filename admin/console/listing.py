@@ -116,10 +116,14 @@ class Listing:
         by_tenant: bool = False,
     ) -> None:
         """`caption` names the rows for screen readers; `empty` is shown if there are none."""
-        self._view, self._fetch, self._columns, self._page_size = view, fetch, columns, page_size
+        self._view = view
+        self._fetch = fetch
+        self._columns = columns
+        self._page_size = page_size
         self._actions = {action.label: action for action in actions}
         self._empty = empty
-        self._offset, self._total = 0, 0
+        self._offset = 0
+        self._total = 0
         self._sort: str | None = None
         self._descending = False
         self._shown = ShownRows()
@@ -136,7 +140,8 @@ class Listing:
                 self._tenant.classes("short").props("clearable debounce=300").on_value_change(self.reload)
         with ui.element("div").classes("panel"):
             self._table = _Table().on("act", self._act).on("sort", self._toggle_sort)
-        self._table.props["caption"], self._table.props["rows"] = caption, []
+        self._table.props["caption"] = caption
+        self._table.props["rows"] = []
         self._table.props["state"] = self._shown.show([])
         self._table.props["columns"] = [
             {"label": column.label, "number": column.number, "sort": column.sort} for column in columns
@@ -181,7 +186,8 @@ class Listing:
         self._table.props["sorted"] = self._sort
         self._table.props["descending"] = self._descending
         self._table.update()
-        first, last = self._offset + 1, self._offset + len(rows)
+        first = self._offset + 1
+        last = self._offset + len(rows)
         many = self._total > self._page_size
         self._count.set_text(
             f"{first:,}–{last:,} of {self._total:,}" if many else f"{self._total:,} in total"
@@ -213,10 +219,8 @@ class Listing:
         await self.refresh()
 
     async def _act(self, event: GenericEventArguments) -> None:
-        row, action = (
-            self._shown.seen(event.args["state"], event.args["key"]),
-            self._actions[event.args["action"]],
-        )
+        row = self._shown.seen(event.args["state"], event.args["key"])
+        action = self._actions[event.args["action"]]
         if row is None:
             ui.notify("The list has changed. Select the row again.", type="warning")
             return

@@ -35,7 +35,8 @@ class View:
             ApiError: The user is not logged in, or the session cannot be checked.
         """
         address = request.client.host if request.client else ""
-        api, proxy_headers = request.app.state.api, {}
+        api = request.app.state.api
+        proxy_headers = {}
         if (single_sign_on := api.state.services.single_sign_on) is not None:
             proxy_headers[single_sign_on.header] = request.headers.get(single_sign_on.header, "")
         calls = Calls(api, request.cookies.get(COOKIE, ""), address, proxy_headers)

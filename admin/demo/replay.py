@@ -240,9 +240,11 @@ async def _wait_for_ends(
 ) -> None:
     ends = {asyncio.ensure_future(each.complete.wait()) for each in subscribers}
     waiting: set[asyncio.Future[Any]] = {*ends, *acknowledgements}
-    before, now = None, (len(waiting), _delivered(subscribers))
+    before = None
+    now = (len(waiting), _delivered(subscribers))
     while waiting and before != now:
         _, waiting = await asyncio.wait(waiting, timeout=idle_timeout)
-        before, now = now, (len(waiting), _delivered(subscribers))
+        before = now
+        now = (len(waiting), _delivered(subscribers))
     for end in ends:
         end.cancel()

@@ -88,7 +88,8 @@ class RoamingClient:
         for stage in stages:
             await milestones.reached(stage.published)
             report(stage.description)
-            client, self.left_at = self.client, min(self.left_at, time.perf_counter())
+            client = self.client
+            self.left_at = min(self.left_at, time.perf_counter())
             if client is not None:
                 if stage.first:
                     self.killed_at = time.perf_counter()
@@ -96,7 +97,8 @@ class RoamingClient:
                 else:
                     client.drop()
                 await client.ended
-                self._session, self.client = client.session, None
+                self._session = client.session
+                self.client = None
             if stage.gateway is not None:
                 await self._connect(stage.gateway)
 

@@ -102,7 +102,8 @@ def _judge(question: Question, topic: str, facts: Facts) -> _Verdict:
     if not matching:
         return _unmatched(topic, subscriptions)
     if question.publisher == question.client_id:
-        first, matching = matching[0], [held for held in matching if not held.no_local]
+        first = matching[0]
+        matching = [held for held in matching if not held.no_local]
         if not matching:
             reason = f"the client is the publisher, and its subscription to {first.filter!r} has No Local"
             return _Verdict("no", "no_local", reason)

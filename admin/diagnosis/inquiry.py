@@ -78,7 +78,8 @@ def _try_hooks(question: Question, cluster: ObservedCluster, notes: list[str]) -
 
 
 def _is_queue_full(client_id: str, session: SessionRecord, states: StateView, queues: QueueCounter) -> bool:
-    sink, stored = _session_sink(states), queues.of_device(client_id).stored
+    sink = _session_sink(states)
+    stored = queues.of_device(client_id).stored
     if sink is not None and sink.queue_limit is not None and stored is not None:
         return stored >= sink.queue_limit
     # Without the store, the sink's drops tell: nothing empties the queue of a client that is offline.

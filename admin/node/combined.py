@@ -23,7 +23,8 @@ class Gateway:
     def __init__(self, config: GatewayConfig, on_fatal: Callable[[Exception], None] | None = None) -> None:
         """Takes and raises what `Coordinator` and `Edge` do."""
         coordinator = self.coordinator = Coordinator(CoordinatorConfig.of(config), on_fatal, has_edge=True)
-        self.config, self.counters = config, coordinator.counters
+        self.config = config
+        self.counters = coordinator.counters
         link = LocalLink(coordinator.context, coordinator.publishing)
         messages, control = open_downlinks(
             config.connection,

@@ -472,7 +472,9 @@ class _Launcher:
         cluster: SparkCluster | None,
     ) -> None:
         """Start the broker, the router and the gateways, and wait until messages are routed."""
-        supervisor, options, bootstrap = self.supervisor, self.options, self.kafka.connection.bootstrap
+        supervisor = self.supervisor
+        options = self.options
+        bootstrap = self.kafka.connection.bootstrap
         began_at = time.monotonic()
 
         def report(what: str) -> None:
@@ -511,7 +513,8 @@ class _Launcher:
             self.on_event(f"Component {part.name} is running; metrics {self.metrics.urls[part.name]}")
 
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
-        options, bootstrap = self.options, self.kafka.connection.bootstrap
+        options = self.options
+        bootstrap = self.kafka.connection.bootstrap
         job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
         arguments = job_options + options.router_options
         heap = options.router_heap or router_heap(options.devices, _max_packet_size(options), self.partitions)
@@ -521,7 +524,8 @@ class _Launcher:
 
     def _start_nodes(self, mqtt: list[MqttAddress], store: str | None, report: Callable[[str], None]) -> None:
         """Edges start last, so that they stop while a coordinator still serves them."""
-        options, bootstrap = self.options, self.kafka.connection.bootstrap
+        options = self.options
+        bootstrap = self.kafka.connection.bootstrap
         coordinators = node_ids("coordinator", options.coordinators)
         for node in coordinators:
             self.start(coordinator_part(node, bootstrap, store, options.gateway_settings))

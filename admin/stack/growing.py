@@ -18,7 +18,8 @@ _BATCH_SECONDS = 5  # the router stores its position so often
 
 def grow_stack(options: StackOptions, notify: Callable[[str], None]) -> None:
     """Give an existing cluster `options.partitions`, if it has fewer. Raises as `embedded_stack` and `grow` do."""
-    topics, wanted = KafkaTopics(options.topic_prefix), options.partitions or 0
+    topics = KafkaTopics(options.topic_prefix)
+    wanted = options.partitions or 0
     count = _current_count(options, topics)
     if not 0 < count < wanted:
         return

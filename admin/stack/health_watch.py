@@ -49,7 +49,8 @@ def watching_health(
     kafka: Kafka, topic_prefix: str, report: Callable[[str], None], settle_seconds: float = SETTLE_SECONDS
 ) -> Iterator[None]:
     """Call `report` from another thread with each change of health, until the block ends."""
-    stopping, changes = threading.Event(), HealthChanges(settle_seconds)
+    stopping = threading.Event()
+    changes = HealthChanges(settle_seconds)
     # Tracked separately: a lasting security warning would hide its gateway's recovery from other problems.
     security = HealthChanges(settle_seconds, reports_recovery=False)
 

@@ -152,7 +152,8 @@ def _fetch(description: str, confs: Sequence[str], directory: Path) -> None:
     what = f"the {' and '.join(confs)} jars"
     sys.stderr.write(f"Fetching {what} (once) into {directory.parent}\n")
     with tempfile.TemporaryDirectory(dir=directory.parent) as temporary:
-        target, file = Path(temporary) / "new", Path(temporary) / "ivy.xml"
+        target = Path(temporary) / "new"
+        file = Path(temporary) / "ivy.xml"
         file.write_text(description)
         command = [
             find_java(),

@@ -105,6 +105,7 @@ class ChildProcess:
             log.write(line)
             if log.tell() >= MAX_LOG_BYTES:
                 self._log.replace(self._log.with_name(self._log.name + ".1"))
-                full, log = log, self._log.open("ab", buffering=0)
+                full = log
+                log = self._log.open("ab", buffering=0)
                 full.close()
         return log

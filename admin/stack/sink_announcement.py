@@ -26,7 +26,8 @@ def announce_sinks(kafka: Kafka, topic: str, sinks: Sinks, *, forget_others: boo
         state_record.MESSAGE_SINK: sinks.message_store,
         state_record.STATISTICS_SINK: sinks.statistics,
     }
-    writer, now_ms = Writer(kafka), epoch_ms()
+    writer = Writer(kafka)
+    now_ms = epoch_ms()
     try:
         for name, destination in destinations.items():
             state = SinkState(

@@ -93,7 +93,8 @@ class StackKafka:
             AdminError: The topics cannot be created or used.
         """
         with topic_administration(self.connection, self.overrides) as administration:
-            admin, found = administration.admin, administration.states(self.topics)
+            admin = administration.admin
+            found = administration.states(self.topics)
             publishes = found.get(self.topics.publishes)
             count = publishes.partitions if publishes else partitions or self.default_partitions
             if partitions not in (None, count):

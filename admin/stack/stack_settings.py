@@ -45,7 +45,8 @@ def record_settings(
     try:
         with admin_errors(), ExitStack() as opened:
             log = SettingsLog(cluster.connection, cluster.topics).read()
-            agreement, store = Agreement(log), None
+            agreement = Agreement(log)
+            store = None
             if store_url:
                 connected = opened.enter_context(closing(open_store(store_url, prefix=cluster.topics.prefix)))
                 connected.check_requirements()

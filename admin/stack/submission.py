@@ -199,7 +199,8 @@ def _java_options(cluster: Mapping[str, str], given: SubmitArguments) -> dict[st
     merged = {}
     for process in ("driver", "executor"):
         name = f"spark.{process}.extraJavaOptions"
-        extra, prepended = cluster.get(name, ""), cluster.get(f"spark.{process}.defaultJavaOptions", "")
+        extra = cluster.get(name, "")
+        prepended = cluster.get(f"spark.{process}.defaultJavaOptions", "")
         is_given = given.setting(name) is not None or f"--{process}-java-options" in given.spark_options
         if (extra or prepended) and not is_given:
             ours = read_properties(spark_defaults())[name]

@@ -109,6 +109,7 @@ def _nearest_key(place: tuple[int | str, ...]) -> str | None:
             table = next(
                 (argument for argument in get_args(table) if hasattr(argument, "model_fields")), None
             )
-    keys, given = list(getattr(table, "model_fields", ())), str(place[-1]).lower()
+    keys = list(getattr(table, "model_fields", ()))
+    given = str(place[-1]).lower()
     synonyms = [key for key in _FILTER_KEYS if key in keys] if given in _FILTER_KEYS else []
     return next(iter(synonyms or get_close_matches(given, keys, 1)), None)

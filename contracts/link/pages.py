@@ -29,7 +29,8 @@ class PageWriter:
 
     def __init__(self, sent_to_edge: RecentlyUsed[bool] | None = None) -> None:
         """All streams to a remote edge share `sent_to_edge`."""
-        self._sent, self._sent_to_edge = RecentlyUsed[bool](0), sent_to_edge
+        self._sent = RecentlyUsed[bool](0)
+        self._sent_to_edge = sent_to_edge
         self._indexes: dict[int, int] = {}
         """By the `id` of a message's headers."""
         self._shared: list[tuple[Message, int | None]] = []
@@ -81,10 +82,13 @@ class PageWriter:
 
     def reset(self) -> None:
         """End a page that stays in this process."""
-        self._indexes, self._shared, self._payloads = {}, [], {}
+        self._indexes = {}
+        self._shared = []
+        self._payloads = {}
 
     def _with_references(self, delivery: Delivery) -> Delivery:
-        own, references = [], []
+        own = []
+        references = []
         for entry in delivery.messages:
             if (index := self._indexes.get(id(entry[0].headers))) is None:
                 own.append(entry)

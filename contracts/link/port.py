@@ -82,9 +82,14 @@ class InboundMessage:
         connection_id: str = "",
         exchange: int = 0,
     ) -> None:
-        self.topic, self.payload, self.headers = topic, payload, headers
-        self.qos, self.retain = qos, retain
-        self.client_id, self.connection_id, self.exchange = client_id, connection_id, exchange
+        self.topic = topic
+        self.payload = payload
+        self.headers = headers
+        self.qos = qos
+        self.retain = retain
+        self.client_id = client_id
+        self.connection_id = connection_id
+        self.exchange = exchange
 
     def postpone(self) -> bool:
         """Called when it must wait for the router in this process's memory. False rejects it instead."""

@@ -68,13 +68,15 @@ class CheckClaim(Query[ClaimChecked], frozen=True):
 
 def key_batches(keys: Iterable[bytes]) -> Iterator[list[bytes]]:
     """Split keys into lists that each fit into a message."""
-    batch, size = [], 0
+    batch = []
+    size = 0
     for key in keys:
         batch.append(key)
         size += len(key)
         if len(batch) == _MAX_KEYS or size >= _BATCH_BYTES:
             yield batch
-            batch, size = [], 0
+            batch = []
+            size = 0
     if batch:
         yield batch
 

@@ -85,7 +85,9 @@ class Scheduler(GroupRole[DelayedPartition]):
     def __init__(
         self, context: CoordinatorContext, make_publisher: Callable[[Callable[[], bool]], BatchPublisher]
     ) -> None:
-        self._node, self._topics, self._counters = context.node, context.topics, context.counters
+        self._node = context.node
+        self._topics = context.topics
+        self._counters = context.counters
         spec = GroupSpec(
             name="Delayed-message scheduler",
             kafka=context.kafka,

@@ -33,8 +33,11 @@ class ApplicationTopics:
         properties: Mapping[str, str],
         counters: Counters,
     ) -> None:
-        self._kafka, self._topics, self._properties = kafka, topics, properties
-        self._counters, self._introductions = counters, Introductions(kafka, topics)
+        self._kafka = kafka
+        self._topics = topics
+        self._properties = properties
+        self._counters = counters
+        self._introductions = Introductions(kafka, topics)
         self._waiting: list[tuple[OpenApplicationTopic, Answer]] = []
         self._task: asyncio.Task[None] | None = None
         services.on_query(OpenApplicationTopic, self._enqueue)
@@ -52,7 +55,8 @@ class ApplicationTopics:
 
     async def _answer(self) -> None:
         while self._waiting:
-            batch, self._waiting = self._waiting[:_BATCH], self._waiting[_BATCH:]
+            batch = self._waiting[:_BATCH]
+            self._waiting = self._waiting[_BATCH:]
             clients = {query.client_id for query, _ in batch}
             new = {query.client_id for query, _ in batch if query.is_new}
             try:

@@ -53,7 +53,8 @@ class Attachment:
         self._reads_lists = attach.payload_cache > 0
         self._id = attach.attachment
         self._budget = budget
-        self._shared, self._held_shared = SharedParts(budget), SharedParts(budget)
+        self._shared = SharedParts(budget)
+        self._held_shared = SharedParts(budget)
         self._deduplication = dict(resume.deduplication) if resume else {}
         self._queue: OrderedDict[int, Entry] = OrderedDict()
         """By offset: the message and its timestamp."""
@@ -72,7 +73,8 @@ class Attachment:
             if (offsets := decode_offsets(resume.backlog, rest)) is None:
                 self.is_reading = True
             else:
-                self._unread, self.next_offset = offsets, rest.stop
+                self._unread = offsets
+                self.next_offset = rest.stop
 
     @property
     def can_send(self) -> bool:
@@ -135,7 +137,8 @@ class Attachment:
         if self.is_resumed:  # the store may have trimmed later messages
             self._take_held()
         else:
-            self.backlog_end, self._deduplication = end, dict(backlog.deduplication)
+            self.backlog_end = end
+            self._deduplication = dict(backlog.deduplication)
         wanted = range(max(self.next_offset, self._cleared), self.backlog_end)
         offsets = self._unread = BitMap64([at for at in (*backlog.offsets, *trimmed) if at in wanted])
         self._summary = BacklogSummary(
@@ -168,7 +171,8 @@ class Attachment:
 
     def replay(self, records: Sequence[Message | Event], offsets: range, *, is_last: bool) -> None:
         """Take the client's records in a range of the log; `is_last` if the held ones follow without a gap."""
-        start, self.is_reading = self.read_from, False
+        start = self.read_from
+        self.is_reading = False
         if self._unread:
             self._take_held()
             if start >= offsets.stop:
@@ -193,7 +197,8 @@ class Attachment:
         self._charge()
 
     def _catch_up(self, records: Iterable[Message | Event], end: int, *, is_last: bool) -> None:
-        held, self._is_following = self._take_held(), True
+        held = self._take_held()
+        self._is_following = True
         for record in records:
             self.take(record, None)
         if not self._is_following:  # it overflowed
@@ -203,10 +208,13 @@ class Attachment:
             for entry in held:
                 self.take(*entry)
         else:
-            self._is_following, self.is_reading = False, self._bytes < self.byte_credit
+            self._is_following = False
+            self.is_reading = self._bytes < self.byte_credit
 
     def _take_held(self) -> list[tuple[Message | Event, int | None]] | None:
-        held, self._held, self._held_bytes = self._held, None, 0
+        held = self._held
+        self._held = None
+        self._held_bytes = 0
         self._held_shared.clear()
         return held
 
@@ -244,7 +252,8 @@ class Attachment:
             self.take(*entry)
 
     def _end_deferral(self) -> list[Entry]:
-        deferred, self._deferred = self._deferred, None
+        deferred = self._deferred
+        self._deferred = None
         return deferred.end() if deferred else []
 
     def grant(self, credit: Credit) -> None:
@@ -254,7 +263,9 @@ class Attachment:
 
     def delivery(self, room: int, writer: PageWriter) -> tuple[Delivery, int]:
         """Dequeue about `room` bytes, as far as the credit allows. Also returns the room that is left."""
-        messages, deferred, first = [], iter(self._end_deferral()), max(self.next_offset, self._cleared)
+        messages = []
+        deferred = iter(self._end_deferral())
+        first = max(self.next_offset, self._cleared)
         while room > 0 and self._message_credit > 0 and self.byte_credit > 0:
             if self._queue:
                 offset, entry = self._queue.popitem(False)
@@ -277,7 +288,8 @@ class Attachment:
         for entry in deferred:
             self.take(*entry)
         self._charge()
-        summary, self._summary = self._summary, None
+        summary = self._summary
+        self._summary = None
         if summary is not None:
             room -= _OFFSET_BYTES * len(summary.deduplication) + len(summary.offsets)
         is_current = self._is_following and not self._unread
@@ -286,9 +298,11 @@ class Attachment:
 
     def _append(self, message: Message, at_ms: int | None) -> None:
         unread = len(self._unread)
-        count, size = len(self._queue) + unread, 0 if unread else message.memory_bytes
+        count = len(self._queue) + unread
+        size = 0 if unread else message.memory_bytes
         if count and (count >= self.max_messages or self._bytes + size > self._max_bytes):
-            self._is_following, self.next_offset = False, message.offset
+            self._is_following = False
+            self.next_offset = message.offset
         elif advance_offsets(self._deduplication, message) and message.offset >= self._cleared:
             if unread:
                 self._unread.add(message.offset)

@@ -44,7 +44,9 @@ class Backlogs:
     """
 
     def __init__(self, store: Store, ranges: OffsetRangeReader, partitions: int) -> None:
-        self._store, self._ranges, self._partitions = store, ranges, partitions
+        self._store = store
+        self._ranges = ranges
+        self._partitions = partitions
 
     def read_some(self, keys: Sequence[str]) -> dict[str, Queue]:
         """The queues of the first key, and of as many others as share its pass over the log and fit into a page.
@@ -132,7 +134,8 @@ def _size_of(backlog: ClientBacklog) -> int:
 
 
 def _queue(backlog: Backlog, overflow: Overflow | None) -> Queue:
-    offsets, shared = array("q", backlog.offsets), array("q", backlog.shared)
+    offsets = array("q", backlog.offsets)
+    shared = array("q", backlog.shared)
     return Queue(backlog.first_messages(), offsets, shared, None if backlog.is_cleared else overflow)
 
 

@@ -39,7 +39,9 @@ class CatchUp:
         budget: QueueBudget,
         changed: Callable[[Attachment], None],
     ) -> None:
-        self._cursor, self._ranges, self._changed = cursor, ranges, changed
+        self._cursor = cursor
+        self._ranges = ranges
+        self._changed = changed
         self._budget = budget
         self._behind: set[Attachment] = set()
         self._task: asyncio.Task[None] | None = None
@@ -78,7 +80,8 @@ class CatchUp:
                 attachment.hold()
         clients = {attachment.client_id for attachment in served}
         limit = max(sum(attachment.max_messages for attachment in served), _MIN_RECORDS)
-        loop, partition = asyncio.get_running_loop(), self._cursor.partition
+        loop = asyncio.get_running_loop()
+        partition = self._cursor.partition
         found, reached = await loop.run_in_executor(
             self._ranges.thread, self._ranges.scan, partition, clients, range(start, end), limit
         )

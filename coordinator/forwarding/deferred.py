@@ -56,8 +56,10 @@ class Deferred:
     __slots__ = ("_client_id", "_earlier", "_queue", "_start")
 
     def __init__(self, client_id: str, earlier: list[Entry], queue: ListQueue) -> None:
-        self._client_id, self._earlier = client_id, earlier
-        self._queue, self._start = queue, len(queue.entries) - 1
+        self._client_id = client_id
+        self._earlier = earlier
+        self._queue = queue
+        self._start = len(queue.entries) - 1
         queue.followers.add(client_id)
 
     def end(self) -> list[Entry]:

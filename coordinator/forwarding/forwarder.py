@@ -57,8 +57,11 @@ class Forwarder:
         self, context: CoordinatorContext, store: Store, outlets: Outlets, groups: ShareGroups
     ) -> None:
         self._groups = groups
-        self._topic, self._counters = context.topics.persisted, context.counters
-        self._store, self._outlets, self._appender = store, outlets, context.appender
+        self._topic = context.topics.persisted
+        self._counters = context.counters
+        self._store = store
+        self._outlets = outlets
+        self._appender = context.appender
         self._recent_bytes = recent_records.MAX_BYTES // context.partitions[self._topic]
         self._budget = QueueBudget(context.config.delivery_buffer_bytes // 4)  # an edge has the rest
         self._pause = context.config.batch_delay
@@ -139,7 +142,8 @@ class Forwarder:
         for record in batch.records:
             by_partition[record.partition()].append(record)
         for number, (_, partition, version) in list(self._owned.items()):
-            records, end = by_partition[number], batch.ends.get((self._topic, number))
+            records = by_partition[number]
+            end = batch.ends.get((self._topic, number))
             if batch.version < version or (not records and end is None):
                 continue
             position = max(end or 0, offset_of(records[-1]) + 1 if records else 0)
@@ -161,6 +165,7 @@ def _steps(records: list[Message], end: int) -> Iterator[tuple[list[Message], in
     for index, record in enumerate(records):
         if clients >= _STEP_CLIENTS:
             yield records[start:index], offset_of(record)
-            start, clients = index, 0
+            start = index
+            clients = 0
         clients += (record.key() or b"").count(LIST_SEPARATOR) or 1
     yield records[start:], end

@@ -45,8 +45,10 @@ class ForwarderRole(GroupRole[OwnershipTerm]):
     """Passes the assignment and the edges' requests to the forwarder in the event loop. It commits nothing."""
 
     def __init__(self, context: CoordinatorContext, store: Store, forwarder: Forwarder) -> None:
-        self._topics, self._counters = context.topics, context.counters
-        self._store, self._forwarder = store, forwarder
+        self._topics = context.topics
+        self._counters = context.counters
+        self._store = store
+        self._forwarder = forwarder
         self._loop = asyncio.get_running_loop()
         spec = GroupSpec(
             name="forwarding",
@@ -62,7 +64,8 @@ class ForwarderRole(GroupRole[OwnershipTerm]):
 
     def load(self, takeover: Takeover) -> OwnershipTerm:
         """Skip earlier requests: the next heartbeats make every edge attach again."""
-        number, topic = takeover.partition, self._topics.persisted
+        number = takeover.partition
+        topic = self._topics.persisted
         stored = self._start(takeover)
         end = takeover.offsets.end(topic, number)
         check_position(topic, number, stored, end)
@@ -92,7 +95,8 @@ class ForwarderRole(GroupRole[OwnershipTerm]):
 
     def _start(self, takeover: Takeover) -> Position | None:
         """The store's position, or else the log's end: connected clients bring their own deduplication state."""
-        number, thread = takeover.partition, ThreadPoolExecutor(1, "store-position")
+        number = takeover.partition
+        thread = ThreadPoolExecutor(1, "store-position")
         try:
             return thread.submit(self._store.partition_position, number).result(_STORE_TIMEOUT)
         except (StoreUnavailableError, TimeoutError) as error:

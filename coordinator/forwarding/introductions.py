@@ -24,7 +24,8 @@ class Introductions:
     """It tries each topic once, because a failure costs only time."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topics = kafka, topics
+        self._kafka = kafka
+        self._topics = topics
         self._unknown: set[str] = set()
         self._stopping = threading.Event()
         self._task: asyncio.Task[None] | None = None
@@ -48,7 +49,8 @@ class Introductions:
 
     async def _run(self) -> None:
         while self._is_worthwhile:
-            unknown, self._unknown = self._unknown, set()
+            unknown = self._unknown
+            self._unknown = set()
             await asyncio.to_thread(self._introduce, unknown)
 
     def _introduce(self, unknown: set[str]) -> None:

@@ -58,7 +58,10 @@ class BacklogLoader:
         loaded: Callable[[Attachment], None],
         overflows: Overflows,
     ) -> None:
-        self._cursor, self._store, self._ranges, self._loaded = cursor, store, ranges, loaded
+        self._cursor = cursor
+        self._store = store
+        self._ranges = ranges
+        self._loaded = loaded
         self._overflows = overflows
         self._batches: RetriedBatches[Attachment] = RetriedBatches(
             self._load,
@@ -87,7 +90,9 @@ class BacklogLoader:
         self._slow.stop()
 
     async def _load(self, attachments: list[Attachment]) -> None:
-        loop, partition, thread = asyncio.get_running_loop(), self._cursor.partition, self._ranges.thread
+        loop = asyncio.get_running_loop()
+        partition = self._cursor.partition
+        thread = self._ranges.thread
         # The acknowledgements of earlier connections precede this offset (I5).
         await self._cursor.reach(await loop.run_in_executor(thread, self._ranges.end, partition))
         end = self._cursor.position
@@ -166,10 +171,12 @@ class BacklogLoader:
 
     def _read_group(self, clients: list[str], max_bytes: int, recent: _Tails, end: int) -> dict[str, _Read]:
         """Runs in a thread. It adds the log's part from memory where it can, so that no second thread must wake."""
-        room, reads = Room(max_bytes), {}
+        room = Room(max_bytes)
+        reads = {}
         for client_id, stored in self._store.backlogs(self._cursor.partition, clients, max_bytes).items():
             backlog = Backlog(client_id, stored, room)
-            begin, known = backlog.begin, recent[client_id]
+            begin = backlog.begin
+            known = recent[client_id]
             if known is None or not known[0] <= begin <= end:
                 reads[client_id] = _Read(stored, backlog, needs_log=True)
                 continue

@@ -21,7 +21,9 @@ class Outlets:
     """The destinations of all of a forwarder's streams."""
 
     def __init__(self, topics: KafkaTopics, services: Services, writer: BestEffortWriter) -> None:
-        self._topics, self._peers, self._writer = topics, services.peers, writer
+        self._topics = topics
+        self._peers = services.peers
+        self._writer = writer
         self._sent_payloads: WeakValueDictionary[tuple[str, str], RecentlyUsed[bool]] = WeakValueDictionary()
         """By node and incarnation, for as long as that has a stream."""
 

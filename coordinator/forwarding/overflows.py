@@ -44,8 +44,11 @@ class Overflows:
         append: Append,
     ) -> None:
         """`is_connected` tells whether a client, or a member that can take a share group's queue, is connected."""
-        self._partition, self._store, self._ranges = partition, store, ranges
-        self._is_connected, self._append = is_connected, append
+        self._partition = partition
+        self._store = store
+        self._ranges = ranges
+        self._is_connected = is_connected
+        self._append = append
         self._unclaimed: dict[str, Overflow] = {}
         """As of the last look."""
         self._with_shares: dict[str, int] = {}
@@ -87,7 +90,8 @@ class Overflows:
         # Outages have their own health checks.
         with suppress(StoreUnavailableError, KafkaException, KafkaIOError):
             stored = await asyncio.to_thread(self._store.overflows, self._partition)
-            earlier, self._unclaimed = self._unclaimed, {}
+            earlier = self._unclaimed
+            self._unclaimed = {}
             self._with_shares = {name: count for name, count in self._with_shares.items() if name in stored}
             due: dict[str, Overflow] = {}
             for client_id, overflow in stored.items():

@@ -59,7 +59,8 @@ class BacklogPager:
                     self._changed(attachment)
 
     def _read(self, wanted: Sequence[tuple[str, int, int]]) -> list[_Page]:
-        pages, room = [], PAGE_BYTES
+        pages = []
+        room = PAGE_BYTES
         for client_id, start, credit in wanted:
             size = min(max(2 * credit, _SMALLEST_PAGE), PAGE_BYTES)
             stored = self._store.page(self._partition, client_id, start, size)

@@ -55,7 +55,8 @@ class ForwardedPartition:
         `has_receiver` tells whether a member of a share group is taking its parked messages.
         """
         self.cursor = cursor
-        self._outlets, self._takeover_end = outlets, end
+        self._outlets = outlets
+        self._takeover_end = end
         self._catch_up = CatchUp(cursor, ranges, budget, self._loaded)
         self._pager = BacklogPager(cursor.partition, store, budget, self._loaded)
         self._budget = budget
@@ -206,7 +207,8 @@ class ForwardedPartition:
             self._batcher.add()
 
     def _flush(self) -> None:
-        now, sources = self._loop.time(), self.cursor.sources()
+        now = self._loop.time()
+        sources = self.cursor.sources()
         remote = sum(self._outlets.local(stream.node) is None for stream in self._due)
         self._batcher.begin_now(min(remote * _PAUSE_PER_PAGE, self._longest_pause))
         for stream in [stream for stream in self._due if self._outlets.has_room(stream.node)]:

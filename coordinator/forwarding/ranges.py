@@ -67,7 +67,8 @@ class OffsetRangeReader:
     ) -> tuple[dict[str, list[Message | Event]], int]:
         """About `limit` of these clients' records, with duplicates, and the offset reached; raises `KafkaException`."""
         wanted = set(clients)
-        keys, room = set(map(encode_key, wanted)), _SCAN_BYTES
+        keys = set(map(encode_key, wanted))
+        room = _SCAN_BYTES
         found: dict[str, list[Message | Event]] = {}
         for message in self._ranges.records(self._topic, partition, offsets.start, offsets.stop):
             own = _decode_wanted(message, keys, wanted)

@@ -47,7 +47,8 @@ class RecentRecords:
     def __init__(self, start: int, max_bytes: int) -> None:
         self.start = start
         """It has every record from this offset up to the cursor."""
-        self._older, self._newer = _Half(), _Half()
+        self._older = _Half()
+        self._newer = _Half()
         self._newer_start = start
         self._room = self._half = max_bytes // 2
         self._packing = bytearray()  # `encode` would leave up to half of each result's memory unused
@@ -90,8 +91,11 @@ class RecentRecords:
     def _charge(self, size: int, offset: int) -> None:
         self._room -= size
         if self._room < 0:
-            self._older, self._newer, self._room = self._newer, _Half(), self._half
-            self.start, self._newer_start = self._newer_start, offset + 1
+            self._older = self._newer
+            self._newer = _Half()
+            self._room = self._half
+            self.start = self._newer_start
+            self._newer_start = offset + 1
 
 
 def _unpacked(record: Message | Event | bytes) -> Message | Event:

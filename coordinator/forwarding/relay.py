@@ -30,7 +30,9 @@ class Relay:
         self, services: Services, topic: KafkaTopic, writer: BestEffortWriter, forwarder: Forwarder | None
     ) -> None:
         """`topic` is `tbmq.client.attachments`; requests for `forwarder`, in this process, skip it."""
-        self._topic, self._writer, self._forwarder = topic, writer, forwarder
+        self._topic = topic
+        self._writer = writer
+        self._forwarder = forwarder
         self._heartbeats: list[dict[Peer, StreamUpdate]] = [{} for _ in range(topic.partitions)]
         self._due_at = [0.0] * topic.partitions
         self._timer: asyncio.TimerHandle | None = None
@@ -43,7 +45,8 @@ class Relay:
     def start(self) -> None:
         """Send heartbeats, now and periodically."""
         loop = asyncio.get_running_loop()
-        self._timer, now = loop.call_later(_HEARTBEAT, self.start), loop.time()
+        self._timer = loop.call_later(_HEARTBEAT, self.start)
+        now = loop.time()
         may_move = self._forwarder is None or now - self._forwarder.rebalanced_at < _MOVING
         for number, due_at in enumerate(self._due_at):
             if may_move or now >= due_at:

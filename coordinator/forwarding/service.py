@@ -34,8 +34,10 @@ class ForwardingService:
             KafkaNotReadyError: Kafka does not answer, or the topics' partition counts differ.
             OffsetsRewoundError: The store is ahead of the log.
         """
-        topics, services = context.topics, context.services
-        self._kafka, self._topic = context.kafka, topics.persisted
+        topics = context.topics
+        services = context.services
+        self._kafka = context.kafka
+        self._topic = topics.persisted
         self._partitions = context.partitions[topics.persisted]
         if (found := context.partitions[topics.attachments]) != self._partitions:
             raise KafkaNotReadyError(

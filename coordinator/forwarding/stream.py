@@ -30,7 +30,9 @@ class Stream:
         self, partition: int, opening: StreamUpdate, now: float, pages: PageWriter, *, is_repair: bool
     ) -> None:
         """`is_repair` says that the edge has given up its previous stream, perhaps for a payload that it lacked."""
-        self.node, self.incarnation, self.id = opening.node, opening.boot, opening.stream
+        self.node = opening.node
+        self.incarnation = opening.boot
+        self.id = opening.stream
         self.attachments: dict[str, Attachment] = {}
         self.due: OrderedDict[Attachment, int] = OrderedDict()
         """Those that the next pages cover, in turn, each with the cursor's position when it became due."""
@@ -40,9 +42,12 @@ class Stream:
         self._repaired_at = now + _REPAIR_SECONDS if is_repair else now
         self.next_request = 0
         self.heard_at = now
-        self._sent_at, self._sent_position = now, 0
+        self._sent_at = now
+        self._sent_position = 0
         self._probe_interval = _FIRST_PROBE
-        self._partition, self._writer, self._next_frame = partition, secrets.randbits(63), 0
+        self._partition = partition
+        self._writer = secrets.randbits(63)
+        self._next_frame = 0
 
     def needs_probe(self, position: int, now: float) -> bool:
         """Whether to send even an empty page, which reveals lost frames and advances idle clients' positions."""
@@ -55,10 +60,12 @@ class Stream:
     ) -> Page:
         """The next page. Attachments that have run empty behind the cursor are passed to `read`."""
         self._probe_interval = _FIRST_PROBE if self.due else self._probe_interval * _PROBE_BACKOFF
-        self._sent_at, self._sent_position = now, position
+        self._sent_at = now
+        self._sent_position = position
         if now >= self._repaired_at:
             self.pages.rely_on_other_streams()
-        deliveries, room = [], PAGE_BYTES
+        deliveries = []
+        room = PAGE_BYTES
         while self.due and room > 0:
             attachment = next(iter(self.urgent if self.urgent and 2 * room > PAGE_BYTES else self.due))
             self.remove_due(attachment)

@@ -34,7 +34,8 @@ class BestEffortWriter:
     """Use it in the event loop. It connects at the first write."""
 
     def __init__(self, kafka: Kafka, destinations: Destinations) -> None:
-        self._kafka, self._destinations = kafka, destinations
+        self._kafka = kafka
+        self._destinations = destinations
         self._loop = asyncio.get_running_loop()
         self._producer: Producer | None = None
         self._watch = ConnectionWatch(kafka)
@@ -81,7 +82,9 @@ class BestEffortWriter:
     def _disconnect(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        producer, self._producer, self._timer = self._producer, None, None
+        producer = self._producer
+        self._producer = None
+        self._timer = None
         if producer is not None:
             producer.purge()
             producer.poll(0)

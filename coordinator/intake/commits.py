@@ -28,9 +28,12 @@ class Commits:
     """For the intake's thread."""
 
     def __init__(self, context: CoordinatorContext, publisher: BatchPublisher) -> None:
-        self._topics, self._logs, self._publisher = context.topics, context.logs, publisher
+        self._topics = context.topics
+        self._logs = context.logs
+        self._publisher = publisher
         self._lists = context.lists
-        self._plain, self._destinations = BatchWriter(context.kafka), context.destinations
+        self._plain = BatchWriter(context.kafka)
+        self._destinations = context.destinations
 
     def answer_topics(self, uplink: Uplink) -> list[KafkaTopic]:
         """The edge's own topics that a transaction writes to."""
@@ -86,7 +89,9 @@ class Commits:
                     )
 
     def _write_uplink(self, transaction: Transaction, uplink: Uplink, effects: Effects) -> None:
-        topics, node, state = self._topics, uplink.node, uplink.state
+        topics = self._topics
+        node = uplink.node
+        state = uplink.state
         acknowledgements = []  # these have passed their connections' fences
         for record in effects.records:
             if record.log in (Log.ACKNOWLEDGEMENTS, Log.DISCARDS):

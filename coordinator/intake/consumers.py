@@ -42,7 +42,8 @@ class _SourceConsumer:
         self._added: set[Source] = set()
         self._removed: set[Source] = set()
         self._places: _Places = {}
-        self._kafka, self._watch = kafka, ConnectionWatch(kafka)
+        self._kafka = kafka
+        self._watch = ConnectionWatch(kafka)
         self._consumer = new_consumer(kafka, _SETTINGS, logged=True)
 
     def add(self, source: Source) -> None:
@@ -65,7 +66,8 @@ class _SourceConsumer:
             self._consumer.incremental_assign(starts)
         if self._added or self._removed:
             self._places = {_place(source): source for source in self.sources}
-            self._added, self._removed = set(), set()
+            self._added = set()
+            self._removed = set()
         return partial(self._poll, size, seconds)
 
     def still_wanted(self, fetched: Fetched) -> Fetched:
@@ -97,7 +99,8 @@ class SourceConsumers:
 
     def __init__(self, kafka: Kafka, on_lost: Callable[[set[Source]], None]) -> None:
         """`on_lost` gets the sources of a consumer that had to be closed, and should add them again."""
-        self._kafka, self._on_lost = kafka, on_lost
+        self._kafka = kafka
+        self._on_lost = on_lost
         self._consumers = [_SourceConsumer(kafka)]
         self._consumer_of: dict[Source, _SourceConsumer] = {}
         self._polls: dict[_SourceConsumer, Future[Fetched]] = {}

@@ -29,7 +29,9 @@ class RemotePeers:
     """Use it in the event loop."""
 
     def __init__(self, context: CoordinatorContext) -> None:
-        self._context, self._services, self._counters = context, context.services, context.counters
+        self._context = context
+        self._services = context.services
+        self._counters = context.counters
         self._epochs: Epochs = {}
         self._peers: dict[str, Peer] = {}
         self._unsent: defaultdict[str, deque[tuple[tuple[str, int], int, Event]]] = defaultdict(deque)
@@ -47,7 +49,8 @@ class RemotePeers:
                 self._counters.inbox_records += effects.taken
 
     def _adopt(self, epochs: Epochs) -> None:
-        before, self._epochs = self._epochs, epochs
+        before = self._epochs
+        self._epochs = epochs
         for node, _ in before.items() - epochs.items():
             if self._peers.pop(node) is self._services.peers.get(node):
                 self._services.close(node)
@@ -84,7 +87,8 @@ class RemotePeers:
         self._write(node)
 
     def _write(self, node: str) -> None:
-        unsent, topic = self._unsent[node], self._context.topics.events(node)
+        unsent = self._unsent[node]
+        topic = self._context.topics.events(node)
         while unsent and self._in_flight[node] < _IN_FLIGHT_BYTES:
             epoch, sequence, event = unsent.popleft()
             if self._epochs.get(node) == epoch:

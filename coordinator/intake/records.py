@@ -68,7 +68,8 @@ def read_inbox(record: Message) -> Entry:
 
 def read_uplink(record: Message, node: str) -> list[Entry]:
     """A record of this node's uplink: one entry, or one for each of its spooled messages."""
-    offset, envelope = offset_of(record), NO_ENVELOPE
+    offset = offset_of(record)
+    envelope = NO_ENVELOPE
     try:
         headers = _headers(record)
         envelope = read_envelope(headers)

@@ -45,7 +45,9 @@ class Intake(GroupRole[IntakePartition]):
     def __init__(
         self, context: CoordinatorContext, subscriptions: SubscriptionService, publishing: PublishingService
     ) -> None:
-        self._context, self._topics, self._subscriptions = context, context.topics, subscriptions
+        self._context = context
+        self._topics = context.topics
+        self._subscriptions = subscriptions
         spec = GroupSpec(
             name="Intake",
             kafka=context.kafka,
@@ -127,11 +129,14 @@ class Intake(GroupRole[IntakePartition]):
 
         An edge can write nothing but its uplink, so it cannot register: it is discovered by that topic.
         """
-        self._swept, self._sweep_at = states, time.monotonic() + _SWEEP
-        names, partitions = self._context.topic_cache.names, self._context.partitions[self._topics.edges]
+        self._swept = states
+        self._sweep_at = time.monotonic() + _SWEEP
+        names = self._context.topic_cache.names
+        partitions = self._context.partitions[self._topics.edges]
         for number, state in states.items():
             if state.listing is not names:
-                previous, state.listing = state.listing, names
+                previous = state.listing
+                state.listing = names
                 nodes = {found[1] for found in map(self._uplink_pattern.fullmatch, names) if found}
                 for node in nodes & state.uplinks.keys() if previous else ():
                     if self._topics.uplink(node) not in previous and self._was_removed(node, number):

@@ -75,7 +75,9 @@ class Source:
     """A partition of the inbox, and the base of `Uplink`."""
 
     def __init__(self, topic: str, partition: int, next_offset: int) -> None:
-        self.topic, self.partition, self.next_offset = topic, partition, next_offset
+        self.topic = topic
+        self.partition = partition
+        self.next_offset = next_offset
         self.paused_until = 0.0
         """By `time.monotonic`. Reading then resumes at `next_offset`."""
 
@@ -126,12 +128,14 @@ class Uplink(Source):
     ) -> None:
         """`is_clean_at` says whether a subscription key holds a clean session's subscription on a node."""
         super().__init__(topic, 0, state.next_offset)
-        self.node, self.state = node, state
+        self.node = node
+        self.state = state
         self.is_announced = not state.lease_ms
         """False while a live edge does not know that this coordinator serves it."""
         self.heard_at = self.checked_at = time.monotonic()
         self.unanswerable_since: float | None = None
-        self._coordinator, self._is_clean_at = coordinator, is_clean_at
+        self._coordinator = coordinator
+        self._is_clean_at = is_clean_at
 
     @override
     def read(self, record: Message) -> list[Entry]:
@@ -153,14 +157,16 @@ class Uplink(Source):
     def announce(self, effects: Effects) -> None:
         """Begin a new epoch."""
         self.state.epoch += 1
-        self.is_announced, effects.needs_commit = effects.can_answer, True
+        self.is_announced = effects.can_answer
+        effects.needs_commit = True
         effects.events = [Serving(self._coordinator)]
         effects.requests = [_as_request(Fence("", connection_id)) for connection_id in self.state.fenced]
 
     def expire(self, effects: Effects) -> None:
         """End the lease; the session owners then release the edge's sessions."""
         log.warning("The lease of edge %s has expired", self.node)
-        self.state.lease_ms, self.state.fenced = 0, set()
+        self.state.lease_ms = 0
+        self.state.fenced = set()
         effects.events.append(LeaseExpired())
         effects.needs_commit = effects.has_expired = True
 

@@ -45,14 +45,18 @@ class BrokerTopics(Periodic):
     ) -> None:
         """`interval` is that of the load averages, which keep changing for hours after any traffic."""
         super().__init__(min(interval, _LONGEST_INTERVAL), self.update)
-        self._node, self._live_nodes, self._retained, self._clock = node, live_nodes, retained, clock
+        self._node = node
+        self._live_nodes = live_nodes
+        self._retained = retained
+        self._clock = clock
         self._coordinators = coordinators
         self._publisher = SystemPublisher(node, publish, retain=True)
         self._version = installed_version()
         self._values: BrokerValues | None = BrokerValues()
         """None while another coordinator publishes."""
         self._reports: dict[bytes | None, bytes | None] = {}
-        self._load_interval, self._loads_due_at = interval, 0.0
+        self._load_interval = interval
+        self._loads_due_at = 0.0
         self._waits_until: float | None = None
         self._has_begun = self._is_summing = False
 

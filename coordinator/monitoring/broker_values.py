@@ -93,7 +93,8 @@ class BrokerValues:
             for (topic, minutes), average in self._averages.items():
                 rate = sums.increases[_LOADS[topic]] / elapsed
                 self._averages[topic, minutes] = rate + (average - rate) * exp(-elapsed / minutes)
-        self.sums, self._at_ms = sums, now_ms
+        self.sums = sums
+        self._at_ms = now_ms
         self._peak = max(self._peak, sums.connections, sums.peak_connections)
 
     def current(self, version: str, retained_messages: int) -> dict[str, str]:

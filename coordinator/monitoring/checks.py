@@ -26,7 +26,9 @@ class KafkaCheck:
         self, kafka: Kafka, cache: TopicCache, topics: Sequence[str], stalled_for: Callable[[], float]
     ) -> None:
         """`stalled_for` returns for how many seconds no pending append has been acknowledged."""
-        self._round_trip, self._cache, self._topics = round_trip(kafka), cache, topics
+        self._round_trip = round_trip(kafka)
+        self._cache = cache
+        self._topics = topics
         self._stalled_for = stalled_for
 
     def __call__(self) -> Failure | None:
@@ -47,7 +49,10 @@ class StoreCheck:
 
     def __init__(self, url: str, prefix: str, kafka: Kafka, topic: str) -> None:
         """The first check connects."""
-        self._url, self._prefix, self._kafka, self._topic = url, prefix, kafka, topic
+        self._url = url
+        self._prefix = prefix
+        self._kafka = kafka
+        self._topic = topic
         self._opened: tuple[Store, LogLag] | None = None
         self._partitions: Iterable[int] = ()
 

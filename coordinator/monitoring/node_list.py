@@ -28,7 +28,9 @@ class NodeList(Periodic):
         publish: Callable[[InboundMessage], None],
     ) -> None:
         super().__init__(interval, self._publish)
-        self._node, self._services, self._live_nodes = node, services, live_nodes
+        self._node = node
+        self._services = services
+        self._live_nodes = live_nodes
         self._publisher = SystemPublisher(node, publish, retain=True)
         self._is_due = False
         services.on_open(self._opened)

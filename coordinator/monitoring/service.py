@@ -43,8 +43,11 @@ class MonitoringService:
         store_id: Callable[[], str | None],
     ) -> None:
         """`essential_topics` must be available for readiness; `checks` are those of the other components."""
-        config, counters, services = context.config, context.counters, context.services
-        self._context, self._probing = context, publishing.probing
+        config = context.config
+        counters = context.counters
+        services = context.services
+        self._context = context
+        self._probing = publishing.probing
         settings = reported_settings(config)
         kafka_check = KafkaCheck(context.kafka, context.topic_cache, essential_topics, context.stalled_for)
         self.indicators = router_indicators(

@@ -12,7 +12,8 @@ class TenantUpdates:
     """For the event loop."""
 
     def __init__(self, tenants: TenantRecords, services: Services) -> None:
-        self._tenants, self._services = tenants, services
+        self._tenants = tenants
+        self._services = services
         services.on_request(RepeatTenantRate, lambda peer, request: self._tell(peer, request.tenant))
 
     def take(self, batch: Batch) -> None:

@@ -20,7 +20,8 @@ class TraceSwitches:
     """Keeps the active traces for edges that arrive later."""
 
     def __init__(self, services: Services, counters: Counters) -> None:
-        self._services, self._counters = services, counters
+        self._services = services
+        self._counters = counters
         self._active: dict[str, tuple[TraceSwitch, float]] = {}
         """With the time at which each ends."""
         services.on_request(RepeatTraces, self._repeat)

@@ -48,8 +48,12 @@ class BatchPublisher:
         delaying: DelayedPublisher,
         retained: RetainedQuota,
     ) -> None:
-        self._kafka, self._topics, self._partitioner = context.kafka, context.topics, context.partitioner
-        self._routes, self._delaying, self._retained = routes, delaying, retained
+        self._kafka = context.kafka
+        self._topics = context.topics
+        self._partitioner = context.partitioner
+        self._routes = routes
+        self._delaying = delaying
+        self._retained = retained
         self._format = context.format
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
@@ -133,7 +137,8 @@ class BatchPublisher:
             message, _, read, *_ = prepared[index]
             if position is None or read is None:
                 raise KafkaNotReadyError("Kafka did not report the offset of a publish")
-            key, report = message.topic.encode(), partial(delivered, index) if delivered else None
+            key = message.topic.encode()
+            report = partial(delivered, index) if delivered else None
             self._retain(
                 transaction, key, message.payload, retained_headers(message.headers, read), position, report
             )
@@ -186,7 +191,8 @@ class BatchPublisher:
             if message.exchange:
                 by_connection.setdefault((message.client_id, message.connection_id), []).append(index)
         for (client_id, connection_id), indexes in by_connection.items():
-            key, report = client_id.encode(), partial(delivered, indexes[0]) if delivered else None
+            key = client_id.encode()
+            report = partial(delivered, indexes[0]) if delivered else None
             for event in self._exchange_events(connection_id, [prepared[index] for index in indexes]):
                 transaction.produce(
                     self._topics.session_requests, session_event.encode(event), key, on_delivery=report

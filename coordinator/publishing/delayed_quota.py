@@ -46,7 +46,8 @@ class DelayedQuota:
     def waiting(self) -> int:
         """The number of stored and reserved messages."""
         with self._lock:
-            reserved, now = self._reserved_until, self._clock()
+            reserved = self._reserved_until
+            now = self._clock()
             while reserved and next(iter(reserved.values())) < now:
                 self._set(next(iter(reserved)), None)
             return len(self._sizes)
@@ -86,7 +87,9 @@ class DelayedQuota:
         """Apply records of `tbmq.msg.delayed`."""
         with self._lock:
             for record in records:
-                key, value, size = record.key() or b"", record.value(), None
+                key = record.key() or b""
+                value = record.value()
+                size = None
                 if value is not None:
                     with suppress(UnicodeDecodeError, SystemError):  # a header's name that is not UTF-8
                         size = record_bytes(key, value, record_headers(record))

@@ -18,7 +18,8 @@ class EdgeProbes:
     """An edge has at most one open query of each type; a second one replaces the first."""
 
     def __init__(self, context: CoordinatorContext) -> None:
-        self._topic, self._appender = context.topics.publishes, context.publish_appender
+        self._topic = context.topics.publishes
+        self._appender = context.publish_appender
         self._partitions = context.partitions[self._topic]
         self._loop = asyncio.get_running_loop()
         self._is_routed = False

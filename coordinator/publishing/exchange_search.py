@@ -24,7 +24,8 @@ class ExchangeSearch:
     """Methods block."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, partitions: Mapping[str, int]) -> None:
-        self._topics, self._partitions = topics, partitions
+        self._topics = topics
+        self._partitions = partitions
         self._cancelled = threading.Event()
         self._ranges = RangeReader(kafka, is_cancelled=self._cancelled.is_set)
         # High watermarks, because a message may follow an open transaction.

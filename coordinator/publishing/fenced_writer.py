@@ -90,7 +90,8 @@ class FencedWriter:
         """Its messages precede its other records."""
         messages: list[_Write] = []
         records: list[_Write] = []
-        size, superseded = 0, self.superseded
+        size = 0
+        superseded = self.superseded
         while self._queue and len(messages) + len(records) < _BATCH and size < _BATCH_BYTES:
             connection_id, item, done = write = self._queue.popleft()
             if connection_id in superseded or (isinstance(item, Prepared) and item.message.is_withdrawn()):
@@ -139,7 +140,8 @@ def _report(batch: list[_Write], results: Results) -> None:
 def _size(item: Prepared | Record) -> int:
     if isinstance(item, Record):
         return record_bytes(item.key, item.value, item.headers)
-    message, routes = item.message, item.routes
+    message = item.message
+    routes = item.routes
     return record_bytes(message.topic.encode(), message.payload, message.headers) + len(
         routes[1] if routes else b""
     )

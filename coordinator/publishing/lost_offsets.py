@@ -88,7 +88,8 @@ def _recently_used(kafka: Kafka, topics: KafkaTopics, node: str) -> Iterator[Use
     decoders = dict.fromkeys((topics.persisted, topics.shares, topics.downlink(node)), _routed)
     decoders |= {topics.retained: _retained, topics.states: _reported}
     # Up to the last stable offsets: a transaction that this node left open ends only once it has started.
-    offsets, ranges = Offsets(kafka, timeout=START_SECONDS), RangeReader(kafka)
+    offsets = Offsets(kafka, timeout=START_SECONDS)
+    ranges = RangeReader(kafka)
     partitions = [
         (topic, number)
         for topic, count in partition_counts(kafka, decoders).items()
@@ -127,7 +128,8 @@ def _pad(kafka: Kafka, offsets: Offsets, topic: str, partition: int, target: int
         for _ in range(min(_CHUNK, target - end)):
             producer.produce(topic, b"", key, partition, timestamp=epoch_ms())
         unsent = producer.flush(START_SECONDS)
-        before, end = end, offsets.end(topic, partition)
+        before = end
+        end = offsets.end(topic, partition)
         if unsent or end == before:
             raise KafkaNotReadyError(
                 f"Kafka does not accept records for {topic} partition {partition}. Check its replicas and ACLs."

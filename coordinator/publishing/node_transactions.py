@@ -56,7 +56,8 @@ class _Attempt:
         self.witness: tuple[str, int, int] | None = None
         """The topic, partition and offset of one record, which is readable only if the transaction has committed."""
         topics = context.topics
-        self._publishes, self._compacted = topics.publishes, (topics.retained, topics.delayed)
+        self._publishes = topics.publishes
+        self._compacted = (topics.retained, topics.delayed)
 
     def delivered(self, index: int, error: KafkaError | None, record: Message) -> None:
         if error is not None:
@@ -77,7 +78,9 @@ class NodeTransactions:
     ) -> None:
         self.superseded: frozenset[str] = frozenset()
         """The connections that owners had asked to disconnect by the last recovery. Never `commit` for them."""
-        self._context, self._publisher, self._is_stopping = context, publisher, is_stopping
+        self._context = context
+        self._publisher = publisher
+        self._is_stopping = is_stopping
         self._producer: Producer | None = None
         self._in_doubt: _Attempt | None = None
         self._failures = self._timeout_ms = 0
@@ -90,7 +93,8 @@ class NodeTransactions:
 
     def commit(self, batch: Sequence[Prepared | Record]) -> Results:
         """Write a batch, whose messages precede its other records, in one transaction."""
-        producer, self._producer = self._producer, None
+        producer = self._producer
+        self._producer = None
         assert producer is not None  # noqa: S101 - `recover` comes first
         attempt = self._in_doubt = _Attempt(self._context, len(batch))
         self._failures += 1
@@ -106,13 +110,17 @@ class NodeTransactions:
             opened.flush()
             if attempt.witness is None:
                 raise KafkaNotReadyError("Kafka reported no offset for any record")
-        self._producer, self._in_doubt, self._failures = producer, None, 0
+        self._producer = producer
+        self._in_doubt = None
+        self._failures = 0
         return attempt.if_committed
 
     def recover(self) -> Results:
         """Start a new producer, which completes or aborts the last transaction. Returns that batch's results."""
-        kafka, topics = self._context.kafka, self._context.topics
-        name, timeout_ms = node_transactional_id(topics, self._context.node), self._wanted_timeout_ms()
+        kafka = self._context.kafka
+        topics = self._context.topics
+        name = node_transactional_id(topics, self._context.node)
+        timeout_ms = self._wanted_timeout_ms()
         self._producer = None
         producer = fencing_producer(kafka, name, timeout_ms=timeout_ms, is_cancelled=self._is_stopping)
         for topic in (topics.publishes, topics.session_requests, topics.retained):
@@ -122,7 +130,9 @@ class NodeTransactions:
         reader = RangeReader(kafka, is_cancelled=self._is_stopping)
         self.superseded = self._read_disconnects(reader)
         results = self._outcome(reader)
-        self._producer, self._in_doubt, self._timeout_ms = producer, None, timeout_ms
+        self._producer = producer
+        self._in_doubt = None
+        self._timeout_ms = timeout_ms
         self._recovered_at = time.monotonic()
         return results
 
@@ -141,7 +151,8 @@ class NodeTransactions:
     def _read_disconnects(self, reader: RangeReader) -> frozenset[str]:
         topic = self._context.topics.disconnects(self._context.node)
         offsets = Offsets(self._context.kafka, committed=False, is_cancelled=self._is_stopping)
-        start, end = offsets.starts(topic, 1)[0], offsets.end(topic)
+        start = offsets.starts(topic, 1)[0]
+        end = offsets.end(topic)
         found = set()
         for record in reader.records(topic, 0, start, end):
             with suppress(RecordError):  # the edge reports it

@@ -36,7 +36,8 @@ class PostponedPublishes:
 
     def __init__(self, routes: PendingRoutes, retry: Callable[[InboundMessage], None]) -> None:
         """`retry` gets the head of a queue once its wait is over, and must pass it to `resume_or_add`."""
-        self._routes, self._retry = routes, retry
+        self._routes = routes
+        self._retry = retry
         self._loop = asyncio.get_running_loop()
         self.queues: dict[str, _Queue] = {}
 

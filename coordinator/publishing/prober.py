@@ -46,7 +46,9 @@ class Prober:
         kafka: RoundTrip,
     ) -> None:
         self._kafka = kafka
-        self._topic, self._partitions, self._node = topic, source_partitions, node
+        self._topic = topic
+        self._partitions = source_partitions
+        self._node = node
         self._appender = appender
         self._routes = routes
         self.pruner = RoutePruner(topic, source_partitions, appender, routes)

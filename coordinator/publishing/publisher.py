@@ -58,10 +58,12 @@ class Publisher:
         """`subscriptions_read` returns that header for a retained message that is published now."""
         self._appender = context.publish_appender
         self._records = PublishRecords(context.topics, context.partitioner)
-        self._routes, self._delaying = routes, delaying
+        self._routes = routes
+        self._delaying = delaying
         self._subscriptions_read = subscriptions_read
         self._barrier = make_barrier(self._release)
-        self._fenced, self._retained_quota = fenced, retained_quota
+        self._fenced = fenced
+        self._retained_quota = retained_quota
         # By connection id: how many messages each producer has, and which ones wait for the appends.
         self._appending: dict[str, int] = {}
         self._committing: dict[str, int] = {}
@@ -84,8 +86,11 @@ class Publisher:
             self._append_ready()
 
     def _append_ready(self) -> None:
-        ready, postponed = self._ready, self._postponed
-        appending, committing, superseded = self._appending, self._committing, self._fenced.superseded
+        ready = self._ready
+        postponed = self._postponed
+        appending = self._appending
+        committing = self._committing
+        superseded = self._fenced.superseded
         self._is_waiting = False
         append = self._append_with_routes if self._routes.adds_headers else self._append
         for _ in range(_AT_ONCE):

@@ -28,7 +28,8 @@ class Qos2Recovery:
         self, search: ExchangeSearch, retain: Callable[[Collection[Message]], Awaitable[None]]
     ) -> None:
         """`retain` writes the retained records that the found messages still lack."""
-        self._search, self._retain = search, retain
+        self._search = search
+        self._retain = retain
         self._thread = ThreadPoolExecutor(1, "qos2-recovery")
         self._batches: RetriedBatches[_Waiting] = RetriedBatches(
             self._recover,

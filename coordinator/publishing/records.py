@@ -31,7 +31,8 @@ class PublishRecords:
     """Any thread may use it."""
 
     def __init__(self, topics: KafkaTopics, partitioner: TopicPartitioner) -> None:
-        self._publishes, self._delayed = topics.publishes, topics.delayed
+        self._publishes = topics.publishes
+        self._delayed = topics.delayed
         self._partition = partitioner.for_producer
 
     def of(

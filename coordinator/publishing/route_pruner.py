@@ -25,8 +25,10 @@ class RoutePruner:
     """
 
     def __init__(self, topic: str, source_partitions: int, appender: Appender, routes: PendingRoutes) -> None:
-        self._topic, self._partitions = topic, source_partitions
-        self._appender, self._routes = appender, routes
+        self._topic = topic
+        self._partitions = source_partitions
+        self._appender = appender
+        self._routes = routes
         self._is_busy = False
 
     def request(self, versions: Sequence[int]) -> None:

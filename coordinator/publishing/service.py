@@ -44,8 +44,11 @@ class PublishingService:
     def __init__(
         self, context: CoordinatorContext, subscriptions: SubscriptionService, retained: RetainedService
     ) -> None:
-        kafka, topics, partitions = context.kafka, context.topics, context.partitions
-        self._context, self._subscriptions = context, subscriptions
+        kafka = context.kafka
+        topics = context.topics
+        partitions = context.partitions
+        self._context = context
+        self._subscriptions = subscriptions
         self._followed: list[str] = []
         self.quota = DelayedQuota(context.config.delayed_max, max_bytes=context.config.delayed_max_bytes)
         self.quota.allowance.is_loading = self.quota.is_limited
@@ -130,7 +133,8 @@ class PublishingService:
 
         Call `probing.start` once the node serves: the first answer announces ROUTED.
         """
-        context, topics = self._context, self._context.topics
+        context = self._context
+        topics = self._context.topics
         self.fenced.start()
         if not context.has_edge:
             downlink = topics.downlink(context.node)
@@ -141,7 +145,8 @@ class PublishingService:
         """Load the delayed messages' quota, then follow their log; raises `KafkaNotReadyError`."""
         if not self.quota.is_limited:  # only a limit is worth reading all delayed messages
             return
-        context, topic = self._context, self._context.topics.delayed
+        context = self._context
+        topic = self._context.topics.delayed
         starts = dict.fromkeys(range(context.partitions[topic]), 0)
         # Batch by batch, because the waiting payloads need not fit into memory.
         tail = LogTail(

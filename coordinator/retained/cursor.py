@@ -44,7 +44,10 @@ class RetainedCursor:
     ) -> None:
         """Select the copies that take one path."""
         self._partitioner = partitioner
-        self._view, self._query, self._snapshot, self._path = view, query, snapshot, path
+        self._view = view
+        self._query = query
+        self._snapshot = snapshot
+        self._path = path
         self._skips_replaced = False
         filters = [wanted for wanted in query.filters if path is CopyPath.PAGED or path in _log_paths(wanted)]
         self._walks = deque(

@@ -24,9 +24,11 @@ class OrderedCopies:
     """A value that the router is known to have passed is queued at once."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, queued: QueuedCopies) -> None:
-        self._topics, self._queued = topics, queued
+        self._topics = topics
+        self._queued = queued
         # Separate, so that an APPLICATION's unavailable topic holds up no DEVICE.
-        self._devices, self._applications = RoutedBarrier(kafka, topics), RoutedBarrier(kafka, topics)
+        self._devices = RoutedBarrier(kafka, topics)
+        self._applications = RoutedBarrier(kafka, topics)
         self._owed = 0
 
     def add(self, query: ReadRetained, cursor: RetainedCursor, done: Callable[[int], None]) -> None:

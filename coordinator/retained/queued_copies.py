@@ -58,7 +58,9 @@ class QueuedCopies:
     """Writes to `tbmq.msg.persisted`, or to an APPLICATION's topic."""
 
     def __init__(self, topics: KafkaTopics, appender: Appender, counters: Counters) -> None:
-        self._topics, self._appender, self._counters = topics, appender, counters
+        self._topics = topics
+        self._appender = appender
+        self._counters = counters
         self._loop = asyncio.get_running_loop()
         self._queues: dict[str, _Queue] = {}
         self._in_flight = 0
@@ -125,9 +127,11 @@ class QueuedCopies:
         )
         client_id = job.query.client_id
         if job.query.is_application:
-            topic, key = self._topics.application(client_id), b"%d" % (COPIES + retained.partition)
+            topic = self._topics.application(client_id)
+            key = b"%d" % (COPIES + retained.partition)
         else:
-            topic, key = self._topics.persisted, encode_key(client_id)
+            topic = self._topics.persisted
+            key = encode_key(client_id)
         try:
             self._appender.append(
                 topic, retained.payload, key, headers, partial(self._written, queue, job, size)

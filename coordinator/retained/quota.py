@@ -142,7 +142,8 @@ class RetainedQuota:
 
     def _exceeded(self, topic: str, size: int, tenant: str) -> str | None:
         """The setting that leaves no room for a message."""
-        held, reservation = self._view.get(topic), self._reserved.get(topic)
+        held = self._view.get(topic)
+        reservation = self._reserved.get(topic)
         before = max(held.size if held else 0, reservation.size if reservation else 0)
         setting = _exceeded(self._used(), (self._max_messages, self._max_bytes), before, size)
         if setting is not None or not tenant:
@@ -158,7 +159,8 @@ class RetainedQuota:
 
     def _recount(self, topic: str) -> None:
         """Update what a reservation adds to the view's totals."""
-        reservation, held = self._reserved[topic], self._view.get(topic)
+        reservation = self._reserved[topic]
+        held = self._view.get(topic)
         added_messages = added_bytes = 0
         if reservation.writes:
             added_messages = int(held is None)
@@ -196,7 +198,8 @@ class RetainedQuota:
 
 def _exceeded(used: tuple[int, int], limits: tuple[int, int], before: int, size: int) -> str | None:
     """Which of the messages and bytes have no room for a message that replaces one of `before` bytes, or none."""
-    (messages, total), (max_messages, max_bytes) = used, limits
+    (messages, total) = used
+    (max_messages, max_bytes) = limits
     if before:
         limit = max_bytes + max_bytes // _HEADROOM
         has_room = size <= max(before, _SMALL_BYTES) or fits(total + size - before, limit)

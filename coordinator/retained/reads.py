@@ -66,7 +66,8 @@ class PeerReads:
     """A read waits at the barrier, then is busy while it has an open query and idle between queries."""
 
     def __init__(self, peer: Peer, sources: ReadSources) -> None:
-        self._peer, self._sources = peer, sources
+        self._peer = peer
+        self._sources = sources
         # Read ids increase, so the barrier of one read also serves all lower ids.
         self._passed = -1
         self._waiting: dict[int, tuple[ReadRetained, Answer]] = {}
@@ -93,7 +94,8 @@ class PeerReads:
         if read is None:
             answer(RetainedPage(is_lost=True))
             return
-        self._busy[read.id], read.answer = read, answer
+        self._busy[read.id] = read
+        read.answer = answer
         read.paged.skip(query.unsubscribed)
         fill_page(read.paged, query.max_bytes, partial(self._filled, read))
 
@@ -121,7 +123,8 @@ class PeerReads:
             self._start(*self._waiting.pop(read_id))
 
     def _start(self, query: ReadRetained, answer: Answer) -> None:
-        sources, snapshot = self._sources, query.restart_at
+        sources = self._sources
+        snapshot = query.restart_at
         if snapshot is None:
             snapshot = sources.snapshot()
             sources.recent.watch(query.filters, partial(self._missed, query.read_id))
@@ -131,7 +134,8 @@ class PeerReads:
             answer(RetainedPage(snapshot=snapshot, retained_count=len(sources.view)))
 
     def _copy(self, query: ReadRetained, snapshot: Snapshot, answer: Answer) -> None:
-        sources, queued = self._sources, {}
+        sources = self._sources
+        queued = {}
         cursor_of = partial(RetainedCursor, sources.view, sources.partitioner)
         if query.is_persistent and query.restart_at is None:
             for path in (CopyPath.QUEUED, CopyPath.ORDERED):
@@ -158,7 +162,8 @@ class PeerReads:
         if read.page is None or read.queued or self._busy.get(read.id) is not read:
             return
         del self._busy[read.id]
-        copies, read.page = tuple(read.page), None
+        copies = tuple(read.page)
+        read.page = None
         if has_more := not read.paged.is_done:
             while self._idle_weight >= _MAX_OPEN_FILTERS:
                 self._take_idle(next(iter(self._idle)))

@@ -29,7 +29,9 @@ class Repairs:
 
     def __init__(self, writer: RetainedWriter, counters: Counters, serves: Callable[[str], bool]) -> None:
         """`serves` returns whether this coordinator writes a node's publishes."""
-        self._writer, self._counters, self._serves = writer, counters, serves
+        self._writer = writer
+        self._counters = counters
+        self._serves = serves
         self._loop = asyncio.get_running_loop()
         self._scheduled: dict[str, asyncio.TimerHandle] = {}
 

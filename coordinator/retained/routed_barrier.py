@@ -33,7 +33,8 @@ class RoutedBarrier:
     """All that enter during one round of markers share the next."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topics = kafka, topics
+        self._kafka = kafka
+        self._topics = topics
         self._stopping = threading.Event()
         self._thread = ThreadPoolExecutor(1, "routed-barrier")
         self._markers: DrainBarrier | None = None

@@ -41,7 +41,9 @@ class RetainedService:
 
     def __init__(self, context: CoordinatorContext, subscriptions_read: Callable[[], dict[int, int]]) -> None:
         """`subscriptions_read` returns this coordinator's positions in the subscription log."""
-        topic, counters, services = context.topics.retained, context.counters, context.services
+        topic = context.topics.retained
+        counters = context.counters
+        services = context.services
         partitions = context.partitions[topic]
         self.view = RetainedView()
         config = context.config

@@ -33,7 +33,10 @@ class ViewUpdates:
         recent: RecentSubscriptions,
         counters: Counters,
     ) -> None:
-        self._view, self._repairs, self._recent, self._counters = view, repairs, recent, counters
+        self._view = view
+        self._repairs = repairs
+        self._recent = recent
+        self._counters = counters
         self._quota = quota
         self._is_live = False
         self._stale_at_load: set[str] = set()
@@ -75,7 +78,8 @@ class ViewUpdates:
         self._repairs.stop()
 
     def _react(self, record: RetainedRecord, verdict: RetainedEffect) -> None:
-        topic, is_deletion = record.topic, record.is_deletion
+        topic = record.topic
+        is_deletion = record.is_deletion
         if verdict is RetainedEffect.STALE:
             if (current := self._view.winner(topic)) is not None:
                 self._repairs.stale(record.record.node, current)

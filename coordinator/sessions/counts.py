@@ -28,8 +28,11 @@ class SessionCounts:
 
     def __init__(self, kafka: Kafka, group: str, topic: str, partitions: int, limits: Census) -> None:
         """Takes the owners' group and its topic. A limit is 0 for none."""
-        self._kafka, self._group, self._topic = kafka, group, topic
-        self._partitions, self._limits = partitions, limits
+        self._kafka = kafka
+        self._group = group
+        self._topic = topic
+        self._partitions = partitions
+        self._limits = limits
         self._consumer: Consumer | None = None
         self._refresh_at = 0.0
         self._counted_without: set[int] = set()
@@ -39,7 +42,8 @@ class SessionCounts:
 
     def usage(self) -> list[QuotaUsage]:
         """As of the last update. Any thread may call it."""
-        total, limits = self._total, self._limits
+        total = self._total
+        limits = self._limits
         return [
             QuotaUsage(SESSIONS, total.sessions, limits.sessions),
             QuotaUsage(APPLICATIONS, total.applications, limits.applications),
@@ -51,13 +55,15 @@ class SessionCounts:
         scale = self._partitions / len(owned) - 1 if owned else 0
         estimate = Census(round(own.sessions * scale), round(own.applications * scale))
         if not scale or self._is_far(own + estimate):
-            self.elsewhere, self._refresh_at = estimate, 0.0
+            self.elsewhere = estimate
+            self._refresh_at = 0.0
         elif has_events or time.monotonic() >= self._refresh_at or owned.keys() != self._counted_without:
             try:
                 self.elsewhere = self._read(owned)
             except KafkaException as error:
                 log.warning("Cannot count the cluster's sessions; using the last count: %s", error)
-            self._refresh_at, self._counted_without = time.monotonic() + _REFRESH, set(owned)
+            self._refresh_at = time.monotonic() + _REFRESH
+            self._counted_without = set(owned)
         self._total = own + self.elsewhere
 
     def close(self) -> None:

@@ -31,7 +31,9 @@ class Fences:
     """For the owner's thread, which it never blocks. A new owner starts the timeouts again."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, leases: Leases) -> None:
-        self._kafka, self._topics, self._leases = kafka, topics, leases
+        self._kafka = kafka
+        self._topics = topics
+        self._leases = leases
         self._round_trip = round_trip(kafka)
         self._due_at: dict[Fence, float] = {}
         """Each fence's deadline without Kafka's round trips, which vary and are added at each check."""
@@ -39,7 +41,8 @@ class Fences:
 
     def update(self, contested: Mapping[str, SessionRecord], now: float) -> None:
         """Fence the overdue ones of the sessions, by client id, that another connection waits for."""
-        before, self._due_at = self._due_at, {}
+        before = self._due_at
+        self._due_at = {}
         edges = self._leases.holders if contested else set()
         for client_id, session in contested.items():
             if (session.node, session.boot) not in edges:

@@ -37,7 +37,8 @@ class Leases:
         self._positions = dict.fromkeys(range(partitions), 0)
         self._changed = threading.Condition()
         self._offsets = Offsets(reader.kafka, committed=False, timeout=_CATCH_UP)
-        self._reader, self._round_trip = reader, round_trip(reader.kafka)
+        self._reader = reader
+        self._round_trip = round_trip(reader.kafka)
 
     @property
     def holders(self) -> set[Process]:
@@ -82,7 +83,8 @@ class Leases:
             self._changed.notify_all()
 
     def _apply(self, message: Message) -> None:
-        node, value = (message.key() or b"").decode(errors="replace"), message.value()
+        node = (message.key() or b"").decode(errors="replace")
+        value = message.value()
         try:
             record = EdgeRecord() if value is None else decode_edge(value)
         except RecordError as error:

@@ -26,12 +26,15 @@ class Liveness:
         """The node ids in the group as last seen; None until this node has joined."""
         self.joined = threading.Event()
         """Set once this node is a member."""
-        self._describer, self._leases, self._me = describer, leases, me
+        self._describer = describer
+        self._leases = leases
+        self._me = me
         self._absences = AbsenceTracker(me, limit=describer.round_trip.limit)
         self._watched: frozenset[Process] = frozenset()
         self._without_lease: set[Process] = set()
         self._lost: set[Process] = set()
-        self._wanted, self._stopping = threading.Event(), threading.Event()
+        self._wanted = threading.Event()
+        self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="liveness", daemon=True)
 
     @property
@@ -77,7 +80,8 @@ class Liveness:
 
     def watch(self, processes: frozenset[Process]) -> None:
         """Replace the incarnations whose loss matters."""
-        before, self._watched = self._watched, processes
+        before = self._watched
+        self._watched = processes
         if processes - before:
             self.look_soon()
 
@@ -92,7 +96,8 @@ class Liveness:
 
     def take_lost(self) -> set[Process]:
         """The losses that the latest check found. Every check reports them again while they are watched."""
-        lost, self._lost = self._lost, set()
+        lost = self._lost
+        self._lost = set()
         return lost
 
     def check(self) -> bool:

@@ -37,7 +37,9 @@ class Loss:
     ) -> None:
         """A partial loss covers only the connections that are being taken over."""
         self.is_partial = is_partial
-        self.process, self.partition, self._ownership = process, partition, ownership
+        self.process = process
+        self.partition = partition
+        self._ownership = ownership
         self.end: int | None = None
         """The request partition's end after the fence."""
         self.is_fencing = self.is_complete = False
@@ -56,7 +58,8 @@ class Loss:
     def advance(self, position: int, now_ms: int) -> list[Effect]:
         """The next effects, given that the events before `position` have been applied."""
         if self._unnotified:
-            some, self._unnotified = self._unnotified[:MOST_EFFECTS], self._unnotified[MOST_EFFECTS:]
+            some = self._unnotified[:MOST_EFFECTS]
+            self._unnotified = self._unnotified[MOST_EFFECTS:]
             node = self.process[0]
             return [
                 Disconnect(node, DisconnectWanted(self._connections[connection], connection, is_lost=True))
@@ -73,7 +76,8 @@ class NodeFences:
     """Performs step 2 in the background, so that other clients' CONNECTs do not wait for it (I14)."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topics = kafka, topics
+        self._kafka = kafka
+        self._topics = topics
         self._threads = ThreadPoolExecutor(4, "node-fences")
 
     def update(self, losses: Iterable[Loss]) -> None:

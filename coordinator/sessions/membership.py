@@ -30,7 +30,8 @@ class AbsenceTracker:
         limit: Callable[[float, float], float] = lambda seconds, _round_trips: seconds,
     ) -> None:
         """`limit` is the cluster's `RoundTrip.limit`."""
-        self._me, self._limit = me, limit
+        self._me = me
+        self._limit = limit
         self._grace = grace
         self._since: dict[Process, float] = {}
         self._coordinator: int | None = None
@@ -60,7 +61,8 @@ class AbsenceTracker:
         if group is None or self._me not in members:
             if group is None or has_joined:
                 self.disturbed(now)
-            self._since, self.absent = {}, frozenset()
+            self._since = {}
+            self.absent = frozenset()
             return set()
         if has_joined and group.coordinator != self._coordinator:
             self.disturbed(now)

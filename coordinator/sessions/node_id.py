@@ -28,15 +28,18 @@ async def await_sole_use(describer: GroupDescriber, me: Process, session_timeout
         KafkaNotReadyError: Kafka did not describe the group, or the group kept rebalancing.
     """
     node, incarnation = me
-    stable_since, coordinator = time.monotonic(), None
-    began_at, limit = stable_since, describer.round_trip.limit
+    stable_since = time.monotonic()
+    coordinator = None
+    began_at = stable_since
+    limit = describer.round_trip.limit
     while (now := time.monotonic()) - began_at < limit(START_SECONDS + 2 * session_timeout, 30):
         group = await asyncio.to_thread(describer.describe)
         if group is not None and not any(n == node and b != incarnation for n, b in processes_of(group)):
             return
         if group is None or not group.is_stable or group.coordinator != coordinator:
             # A rebalance or a new coordinator restarts the session timers.
-            stable_since, coordinator = time.monotonic(), group.coordinator if group else None
+            stable_since = time.monotonic()
+            coordinator = group.coordinator if group else None
         elif now - stable_since > limit(session_timeout + _MARGIN):
             raise DuplicateNodeError(
                 f"Node id {node} is in use by a running gateway. "

@@ -64,14 +64,19 @@ class Owner(GroupRole[OwnedPartition]):
         Raises:
             KafkaNotReadyError: The session topics differ in their partition counts.
         """
-        kafka, topics, config = context.kafka, context.topics, context.config
+        kafka = context.kafka
+        topics = context.topics
+        config = context.config
         alike = (topics.sessions, topics.session_requests, topics.removed_applications)
         counts = {topic: context.partitions[topic] for topic in alike}
         if len(set(counts.values())) > 1:
             found = ", ".join(f"{topic} has {count}" for topic, count in counts.items())
             raise KafkaNotReadyError(f"{found} partitions: give all the same number")
-        group, requests = sessions_group(topics.prefix), topics.session_requests
-        self._topics, self._tombstones, self._returns = topics, tombstones, returns
+        group = sessions_group(topics.prefix)
+        requests = topics.session_requests
+        self._topics = topics
+        self._tombstones = tombstones
+        self._returns = returns
         self._node_fences = NodeFences(kafka, topics)
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
         self._removal_gate = RemovalGate(kafka, topics)
@@ -80,7 +85,9 @@ class Owner(GroupRole[OwnedPartition]):
         self._batch_delay = config.batch_delay
         self._pacer = Pacer()
         self._bookkeeping = Pacer()
-        self._liveness, self._transactions, self._fences = liveness, transactions, fences
+        self._liveness = liveness
+        self._transactions = transactions
+        self._fences = fences
         self._partitions = counts[requests]
         self._wills = QuotaUsage(WILL_BYTES, 0, config.wills_max_bytes)
         will_bytes = math.ceil(config.wills_max_bytes / self._partitions)
@@ -174,7 +181,8 @@ class Owner(GroupRole[OwnedPartition]):
 
     def _decide(self, batch: GroupBatch[OwnedPartition]) -> Decided:
         """Apply the batch. Returns the effects that cannot be deferred; events without effects may be read again."""
-        partitions, now_ms = batch.states.values(), epoch_ms()
+        partitions = batch.states.values()
+        now_ms = epoch_ms()
         decided: Decided = []
         reads = self._returns.results()
         batch.changed.update(owned.number for owned in partitions if owned.ownership.returns in reads)
@@ -193,7 +201,8 @@ class Owner(GroupRole[OwnedPartition]):
 
     def _with_bookkeeping(self, awaited: Decided, partitions: Collection[OwnedPartition]) -> Decided:
         """Add the partitions that have only deferred effects, if those are due."""
-        included, now = {owned for owned, _ in awaited}, time.monotonic()
+        included = {owned for owned, _ in awaited}
+        now = time.monotonic()
         others: Decided = [(owned, []) for owned in partitions if owned.deferred and owned not in included]
         if now >= self._bookkeeping.due_at:
             self._bookkeeping.begin(now, 0.0)

@@ -353,7 +353,8 @@ class Ownership:
                 yield self._store(client_id, replace(self._sessions[client_id], history=event.history))
             held = self._subscriptions.to_change(client_id)
             for subscription in event.subscriptions:
-                before, held[subscription.filter] = held.get(subscription.filter), subscription
+                before = held.get(subscription.filter)
+                held[subscription.filter] = subscription
                 yield from self.returns.replaced(client_id, before)
                 yield Store(subscription_key(client_id, subscription.filter), subscription, can_wait=True)
 
@@ -478,7 +479,8 @@ class Ownership:
             if session is not None and session.expires_at_ms == at_ms:
                 ended = list(self._end(client_id, _known_sent(session), EXPIRED, now_ms))
                 effects += ended
-                most, room = most - 1, room - _published_bytes(ended)
+                most = most - 1
+                room = room - _published_bytes(ended)
         return effects
 
     def _is_expiry(self, entry: tuple[int, str]) -> bool:
@@ -532,7 +534,8 @@ class Ownership:
             if client_id in self._held.get(process, ()) and self._is_of_session(client_id, connection):
                 released = list(self._release_lost(client_id, now_ms))
                 effects += released
-                most, room = most - 1, room - _published_bytes(released)
+                most = most - 1
+                room = room - _published_bytes(released)
         return effects
 
     # steps

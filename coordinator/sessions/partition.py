@@ -113,7 +113,8 @@ class OwnedPartition:
 
     def to_commit(self, effects: Sequence[Effect]) -> list[Effect]:
         """What a transaction must write together with `next_offset`: the deferred effects, and then these."""
-        deferred, self.deferred = self.deferred, []
+        deferred = self.deferred
+        self.deferred = []
         return without_superseded([*deferred, *effects])
 
     def _decode(self, records: Sequence[Message]) -> Iterator[tuple[str, SessionEvent]]:
@@ -131,7 +132,8 @@ class OwnedPartition:
                 log.warning("Skipping session event %d:%d: %s", self.number, offset, error)
 
     def _restore(self, message: Message) -> None:
-        key, value = message.key(), message.value()
+        key = message.key()
+        value = message.value()
         try:
             client_id, part = session_record.decode_key(key)
             if value is not None and isinstance(part, str) and not is_group(part):

@@ -24,7 +24,8 @@ class PlainEffects:
     """One producer for all partitions of an owner."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, subscription_partitions: int) -> None:
-        self._topics, self._partitions = topics, subscription_partitions
+        self._topics = topics
+        self._partitions = subscription_partitions
         self._writer = BatchWriter(kafka)
         self._writer.connect([topics.subscriptions])
 
@@ -52,7 +53,8 @@ class PlainEffects:
             record = record_of(
                 effect.client_id, effect.node, effect.subscription, effect.kind, online=is_online
             )
-            filter, value = effect.subscription.filter, subscription_record.encode_value(record)
+            filter = effect.subscription.filter
+            value = subscription_record.encode_value(record)
         else:
             filter = effect.filter
         key = subscription_record.encode_key(effect.client_id, filter)

@@ -83,7 +83,8 @@ class Presence:
 
     def settle(self, effect: PublishPresence, *, fits: bool) -> tuple[bool, Store | None]:
         """Whether to publish a message now, given whether its routes fit, and what the same transaction must store."""
-        change, client_id = effect.change, effect.change.client_id
+        change = effect.change
+        client_id = effect.change.client_id
         if not effect.is_stored:
             if fits and client_id not in self._postponed:
                 return True, None

@@ -30,7 +30,8 @@ class PresencePublications:
     """
 
     def __init__(self, context: CoordinatorContext, routes: RouteHeaders) -> None:
-        self._topic, self._partition = context.topics.publishes, context.partitioner.for_producer
+        self._topic = context.topics.publishes
+        self._partition = context.partitioner.for_producer
         self._routes = routes
         # No properties: the router and the edges have faster paths for such records.
         self._headers = encode_headers(PublishRecord("", b"", node=context.node, qos=1))

@@ -38,7 +38,8 @@ class _Ends:
     publishes: Mapping[int, int]
 
     def are_before(self, position: PositionRecord) -> bool:
-        offsets, versions = position.offsets or {}, position.table_versions
+        offsets = position.offsets or {}
+        versions = position.table_versions
         is_routed = all(offsets.get(str(number), 0) > end for number, end in self.publishes.items())
         return is_routed and (
             versions is None
@@ -50,8 +51,10 @@ class RemovalGate:
     """For the owner's thread, which it never blocks. One wait serves all sessions that ended before it began."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topics = kafka, topics
-        self._stopping, self._passed = threading.Event(), threading.Event()
+        self._kafka = kafka
+        self._topics = topics
+        self._stopping = threading.Event()
+        self._passed = threading.Event()
         self._thread: threading.Thread | None = None
 
     def advance(self, schedules: Collection[Removals]) -> None:
@@ -75,7 +78,8 @@ class RemovalGate:
             self._thread.join()
 
     def _wait(self) -> None:
-        topics, ends = self._topics, None
+        topics = self._topics
+        ends = None
         while not self._stopping.is_set():
             try:
                 if (position := self._position()) is None:

@@ -45,8 +45,10 @@ class SessionsService:
         forwarding: ForwardingService,
     ) -> None:
         """Raises `KafkaNotReadyError`."""
-        kafka, topics = context.kafka, context.topics
-        self._context, self._group = context, sessions_group(topics.prefix)
+        kafka = context.kafka
+        topics = context.topics
+        self._context = context
+        self._group = sessions_group(topics.prefix)
         self._stopping = threading.Event()
         self._leases = Leases(context.reader, topics.edges, context.partitions[topics.edges])
         self._describer = GroupDescriber(kafka, self._group, topics.session_requests)
@@ -91,7 +93,8 @@ class SessionsService:
 
     async def await_applied(self, offsets: Mapping[int, int]) -> None:
         """Wait some seconds at most until the owners have applied the events at these offsets, by partition."""
-        context, topic = self._context, self._context.topics.session_requests
+        context = self._context
+        topic = self._context.topics.session_requests
         seconds = context.round_trip.limit(_APPLY_SECONDS, _JOIN_ROUND_TRIPS)
         if not await asyncio.to_thread(await_committed, context.kafka, self._group, topic, offsets, seconds):
             log.warning(

@@ -25,7 +25,8 @@ class TenantCensus:
         """`write` appends a key and a value, without waiting."""
         self.owned: Mapping[int, SessionRecords] = {}
         """By partition. Set it before each batch."""
-        self._tenants, self._write = tenants, write
+        self._tenants = tenants
+        self._write = write
         self._check_at = 0.0
 
     def is_full(self, client_id: str) -> bool:

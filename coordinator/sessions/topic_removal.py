@@ -32,7 +32,8 @@ class TopicRemoval:
     """Executes `RemoveTopic`."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._clients, self._topics = shared_clients(kafka), topics
+        self._clients = shared_clients(kafka)
+        self._topics = topics
         self._paused_until = 0.0
 
     def remove(self, effects: Iterable[Effect], decided_at: float) -> list[str]:
@@ -45,7 +46,8 @@ class TopicRemoval:
         if not clients or time.monotonic() > decided_at + _FRESH or time.monotonic() < self._paused_until:
             return clients
         owners = {self._topics.application(client_id): client_id for client_id in clients}
-        admin, later = self._clients.admin, []
+        admin = self._clients.admin
+        later = []
         answers = admin.delete_topics(list(owners), request_timeout=self._clients.round_trip.request_seconds)
         for name, removed in answers.items():
             try:

@@ -68,9 +68,14 @@ class Transactions:
         wills: WillPublications,
         presence: PresencePublications,
     ) -> None:
-        kafka, topics = context.kafka, context.topics
-        self._kafka, self._topics, self._destinations = kafka, topics, context.destinations
-        self._wills, self._presence, self._context = wills, presence, context
+        kafka = context.kafka
+        topics = context.topics
+        self._kafka = kafka
+        self._topics = topics
+        self._destinations = context.destinations
+        self._wills = wills
+        self._presence = presence
+        self._context = context
         self._plain = PlainEffects(kafka, topics, context.partitions[topics.subscriptions])
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
@@ -163,7 +168,8 @@ class Transactions:
         return TopicPartition(self._topics.session_requests, owned.number, owned.next_offset, census)
 
     def _return(self, transaction: Transaction, returned: Return) -> None:
-        topics, messages = self._topics, returned.messages
+        topics = self._topics
+        messages = returned.messages
         if returned.client_type == APPLICATION:
             for message in messages:
                 topic, headers = returned_record(self._context, message.filter, message.headers)
@@ -208,7 +214,8 @@ class Transactions:
             topic = node_topic(topics, effect.node, KafkaTopics.disconnects)
             yield topic, effect.wanted.client_id.encode(), session_event.encode_disconnect(effect.wanted)
         elif isinstance(effect, Reply):
-            key, value = command_answer.encode_key(effect.answer), command_answer.encode_value(effect.answer)
+            key = command_answer.encode_key(effect.answer)
+            value = command_answer.encode_value(effect.answer)
             yield topics.of_commands(), key, value
 
     def _defer(self, topic: str, key: bytes, value: bytes) -> None:

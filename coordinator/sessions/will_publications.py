@@ -46,8 +46,10 @@ class WillPublications:
     def __init__(
         self, kafka: Kafka, topics: KafkaTopics, partitioner: TopicPartitioner, publisher: BatchPublisher
     ) -> None:
-        self._kafka, self._topic = kafka, topics.publishes
-        self._partitioner, self._publisher = partitioner, publisher
+        self._kafka = kafka
+        self._topic = topics.publishes
+        self._partitioner = partitioner
+        self._publisher = publisher
 
     def prepare(self, wills: Sequence[PublishWill]) -> PreparedWills:
         """Find out which wills are still unpublished, and their routes."""

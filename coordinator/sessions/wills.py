@@ -124,7 +124,8 @@ class StoredWills:
             at_ms, client_id, connection = heapq.heappop(self._due)
             stored = self.of(client_id, connection)
             if stored is not None and stored.due_at_ms == at_ms:
-                most, most_bytes = most - 1, most_bytes - stored.will.size
+                most = most - 1
+                most_bytes = most_bytes - stored.will.size
                 yield from self.publish(client_id, connection)
 
     def _store(self, client_id: str, stored: StoredWill) -> Store:

@@ -63,7 +63,8 @@ class Appends:
     """It has its own producer, which is dropped with its queue after a failure."""
 
     def __init__(self, kafka: Kafka, records: Records) -> None:
-        self._kafka, self._records = kafka, records
+        self._kafka = kafka
+        self._records = records
         self._producer: Producer | None = None
 
     def connect(self) -> Producer:

@@ -63,11 +63,15 @@ class Commits:
         session_timeout: float,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._records, self._view, self._round_trip, self._clock = records, view, round_trip, clock
+        self._records = records
+        self._view = view
+        self._round_trip = round_trip
+        self._clock = clock
         self._longest_pause = session_timeout / 2
         self._thread = ThreadPoolExecutor(1, "Share dispatcher commit")
         self._background: _Background | None = None
-        self._due_at, self._checked_at = math.inf, clock()
+        self._due_at = math.inf
+        self._checked_at = clock()
 
     def commit(self, batch: _Batch, decided: Decided) -> list[str]:
         """Write decisions with their state. Returns what `Records.write` does.
@@ -76,7 +80,8 @@ class Commits:
             MembersChangedError: Nothing was written; decide again.
         """
         self._collect(batch)
-        downlinks, dropped = self._records.downlinks(decided), list[str]()
+        downlinks = self._records.downlinks(decided)
+        dropped = list[str]()
         deliveries = [write for _, writes in decided for write in writes if isinstance(write, Deliver)]
         checkpoints = [partition.checkpoint() for partition, _ in decided]
 
@@ -136,11 +141,13 @@ class Commits:
         outcome = self._thread.submit(
             batch.commit, self._offsets(checkpoints), lambda opened: self._write_states(opened, checkpoints)
         )
-        self._background, self._due_at = _Background(batch, checkpoints, outcome), math.inf
+        self._background = _Background(batch, checkpoints, outcome)
+        self._due_at = math.inf
         return self._background
 
     def _collect(self, batch: _Batch) -> None:
-        background, self._background = self._background, None
+        background = self._background
+        self._background = None
         if background is None:
             return
         if (error := background.outcome.exception()) is not None:

@@ -156,7 +156,8 @@ class Dispatch:
             if self.strategies.use_origin:
                 qos, origin = decode_origin(headers, route.topic)
             else:
-                qos, origin = decode_qos(headers), UNKNOWN
+                qos = decode_qos(headers)
+                origin = UNKNOWN
         except RecordError:
             self.unreadable += 1
             return
@@ -220,7 +221,8 @@ class Dispatch:
 
     def take_dropped(self) -> list[str]:
         """The group of each message that the last `plan` found no member for."""
-        dropped, self.dropped = self.dropped, []
+        dropped = self.dropped
+        self.dropped = []
         return dropped
 
     def planned(self) -> None:

@@ -74,8 +74,10 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             backlogs: Reads parked messages; None without a session store. `stop` closes it.
             responsive: Selects the nodes that can take messages now.
         """
-        self._context, topics = context, context.topics
-        self._backlogs, self._responsive = backlogs, responsive
+        self._context = context
+        topics = context.topics
+        self._backlogs = backlogs
+        self._responsive = responsive
 
         def count_deleted(records: int) -> None:
             if subscriptions.groups.has_any:  # otherwise the topic gets only the router's markers
@@ -121,7 +123,8 @@ class Dispatcher(GroupRole[DispatchedPartition]):
 
     @override
     def load(self, takeover: Takeover) -> DispatchedPartition:
-        number, topics = takeover.partition, self._context.topics
+        number = takeover.partition
+        topics = self._context.topics
         state = takeover.latest(topics.share_states)
         partition = DispatchedPartition(number, self._context.config.strategies, state)
         offset = takeover.resume_offset(partition.next_offset, may_replay=True)
@@ -215,7 +218,8 @@ class Dispatcher(GroupRole[DispatchedPartition]):
 
     def _planned(self, planned: Decided, dropped: list[str]) -> None:
         """The writes are durable, except for `dropped` deliveries."""
-        counters, delivered = self._context.counters, 0
+        counters = self._context.counters
+        delivered = 0
         for partition, writes in planned:
             partition.dispatch.planned()
             partition.written()
@@ -240,7 +244,8 @@ class Dispatcher(GroupRole[DispatchedPartition]):
 
     def _open_queues(self, partition: DispatchedPartition) -> None:
         """Keep a queue for each group whose parked messages have a receiver, or will never have one."""
-        due, partition.due = partition.due & partition.dispatch.parked, set()
+        due = partition.due & partition.dispatch.parked
+        partition.due = set()
         for group in sorted(due) if self._reads else ():
             members = self._view.groups.members(group)
             if receiver(members) is None and not is_abandoned(members):

@@ -99,7 +99,8 @@ class ParkedQueue:
         self.is_reading = False
         if found is None:
             return
-        self._overflow, self.is_listed = found.overflow, found.overflow is None
+        self._overflow = found.overflow
+        self.is_listed = found.overflow is None
         offsets = BitMap64(iter(found.offsets))  # It would take an array's bytes as they are.
         self._offsets |= offsets
         self._offsets -= BitMap64(found.gone)
@@ -145,7 +146,8 @@ def read_further(backlogs: Backlogs, read: Read) -> Found:
     group = read.queue.group
     if read.overflow is not None:
         return Found(backlogs.unsettled(group, read.overflow))
-    messages, room = [], PORTION_BYTES
+    messages = []
+    room = PORTION_BYTES
     examined = read.offsets
     for message in backlogs.messages(group, read.offsets):
         messages.append(message)

@@ -30,7 +30,8 @@ class Checkpoint:
 
     def committed(self) -> None:
         """Tell the partition, in the dispatcher's thread."""
-        self.partition.committed_offset, self.partition.reserved = self.next_offset, self.reserved
+        self.partition.committed_offset = self.next_offset
+        self.partition.reserved = self.reserved
 
 
 class DispatchedPartition:
@@ -64,7 +65,8 @@ class DispatchedPartition:
         """
         state = self.dispatch.state
         if offset < state.next_offset or state.source not in shared_record.STABLE_SOURCES:
-            state.source, state.writer = shared_record.new_stable_source(), ""
+            state.source = shared_record.new_stable_source()
+            state.writer = ""
         state.next_offset = self.committed_offset = offset
         if before and before.dispatch.state.writer == state.writer and before.dispatch.written_offset <= end:
             self.dispatch.written_offset = before.dispatch.written_offset

@@ -24,7 +24,8 @@ class Records:
     """Encodes and writes them."""
 
     def __init__(self, topics: KafkaTopics, destinations: Destinations) -> None:
-        self.topics, self._destinations = topics, destinations
+        self.topics = topics
+        self._destinations = destinations
 
     def unreachable(self, nodes: Iterable[str]) -> set[str]:
         """Those of the nodes whose share downlink is unavailable."""
@@ -52,14 +53,18 @@ class Records:
         `on_queued` makes the callback of a delivery into a session, and `on_delivery` is that of other messages.
         """
         writer.watch(self._destinations, filter(None, downlinks.values()))
-        dropped, persisted = [], self.topics.persisted
+        dropped = []
+        persisted = self.topics.persisted
         for partition, writes in decided:
-            number, source, key = partition.number, partition.dispatch.state.source, b"%d" % partition.number
+            number = partition.number
+            source = partition.dispatch.state.source
+            key = b"%d" % partition.number
             for write in writes:
                 if not isinstance(write, Deliver):
                     self._write_other(writer, number, write, on_delivery)
                     continue
-                message, client_id = write.message, write.member.client_id
+                message = write.message
+                client_id = write.member.client_id
                 if write.is_into_session:
                     headers = shared_record.encode_headers(message.headers, number, write.sequence)
                     queued = on_queued(partition, write) if on_queued else None

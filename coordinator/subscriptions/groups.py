@@ -132,7 +132,8 @@ class ShareGroups:
     def take_changed(self) -> set[str]:
         """The groups that have changed since the previous call."""
         with self._lock:
-            changed, self._changed = self._changed, set()
+            changed = self._changed
+            self._changed = set()
             return changed
 
     def _is_online(self, client_id: str, group: str) -> bool:

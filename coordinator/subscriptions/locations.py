@@ -43,11 +43,13 @@ class Locations:
 
     def replace(self, key: bytes, location: Location | None, checksum: int = 0) -> Location | None:
         """Set or delete a subscription's location; returns the previous one."""
-        index, previous = hash(key) % _BUCKETS, None
+        index = hash(key) % _BUCKETS
+        previous = None
         bucket, found, rest = self._buckets[index].partition(_END + key + _AT)
         if found:
             number, _, rest = rest.partition(_AT)[2].partition(_END)
-            bucket, previous = bucket + _END + rest, self._locations[number]
+            bucket = bucket + _END + rest
+            previous = self._locations[number]
             if bucket.find(_AT + number + _END) < 0:
                 self._occupied[number][index // 8] &= ~(1 << index % 8)
         if location is not None:

@@ -101,7 +101,8 @@ class PendingRoutes:
 
     def advance(self, partition: int, position: int) -> None:
         """The subscription log has been applied up to this offset."""
-        self._positions[partition], self._version = position, []
+        self._positions[partition] = position
+        self._version = []
 
     def version(self, qos: int) -> Sequence[tuple[str, bytes]]:
         """The `routes-version` header, if a node may need it to tell which path the message took."""

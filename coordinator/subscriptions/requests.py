@@ -38,7 +38,9 @@ class SubscriptionRequests:
         when_current: Callable[[Callable[[], None]], None],
     ) -> None:
         """`when_current` calls back once `state` has all records that were durable at the time of the call."""
-        self._peers, self._logs, self._state = services.peers, logs, state
+        self._peers = services.peers
+        self._logs = logs
+        self._state = state
         self._when_current = when_current
         services.on_query(CheckClaim, self._check_claim)
         services.on_query(CheckGroup, self._check_group)

@@ -29,10 +29,13 @@ class SubscriptionService:
     """Create it in the event loop; then `load` and `start` it."""
 
     def __init__(self, context: CoordinatorContext) -> None:
-        self._context, self._kafka, self._topic = context, context.kafka, context.topics.subscriptions
+        self._context = context
+        self._kafka = context.kafka
+        self._topic = context.topics.subscriptions
         self._state = SubscriptionState(context.counters, context.lists)
         self.partitions = context.partitions[self._topic]
-        self.pending, self.groups = self._state.pending, self._state.groups
+        self.pending = self._state.pending
+        self.groups = self._state.groups
         self.tombstones = RecentTombstones()
         starts = dict.fromkeys(range(self.partitions), 0)
         self.tail = LogTail(context.reader, self._topic, starts, self._take, compact_subscriptions)
@@ -84,7 +87,8 @@ class SubscriptionService:
     def _take(self, records: list[Message]) -> None:
         lost = defaultdict(list)
         for record in records:
-            key, value = record.key() or b"", record.value()
+            key = record.key() or b""
+            value = record.value()
             if value is None:
                 self.tombstones.add(key)
             if (node := self._state.apply(*position_of(record), key, value)) is not None:

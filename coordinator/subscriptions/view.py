@@ -30,7 +30,8 @@ class SubscriptionView:
         is_stopping: Callable[[], bool],
     ) -> None:
         self.groups = groups
-        self._topic, self._partitions = topic, partitions
+        self._topic = topic
+        self._partitions = partitions
         self._tail = tail
         self._loop = asyncio.get_running_loop()
         self._is_stopping = is_stopping

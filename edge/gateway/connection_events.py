@@ -56,12 +56,19 @@ class ConnectionEvents:
         clients: ClientEvents,
     ) -> None:
         """`access` is None if all clients are accepted."""
-        self._counters, self._rules = context.counters, context.config.auto_subscribe
-        self._watchdog, self._access, self._sessions, self._clients = watchdog, access, sessions, clients
-        self._publishing, self._subscribing, self._drain = publishing, subscribing, drain
+        self._counters = context.counters
+        self._rules = context.config.auto_subscribe
+        self._watchdog = watchdog
+        self._access = access
+        self._sessions = sessions
+        self._clients = clients
+        self._publishing = publishing
+        self._subscribing = subscribing
+        self._drain = drain
         self._admission = admission
         self.publish_received = publishing.admission.publish
-        self._rates, self._retained = delivery.rates, retained
+        self._rates = delivery.rates
+        self._retained = retained
         self._drain_budget = context.config.max_held_bytes
         self._draining: dict[Connection, int] = {}
 
@@ -92,7 +99,8 @@ class ConnectionEvents:
             self._counters.refused += 1
             connection.reject(ReasonCode.USE_ANOTHER_SERVER)
             return
-        connection.user_name, connection.keep_alive = event.packet.user_name, event.packet.keep_alive
+        connection.user_name = event.packet.user_name
+        connection.keep_alive = event.packet.keep_alive
         if self._rules:
             connection.send_first(partial(self._automatic_progress, connection))
         if self._access is None:

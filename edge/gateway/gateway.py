@@ -59,9 +59,12 @@ class Edge:
             IdentityError: An authentication setting is wrong, or the identity database does not answer.
         """
         self.context = context
-        config, link, counters = context.config, context.link, context.counters
+        config = context.config
+        link = context.link
+        counters = context.counters
         local: LocalSubscriptions[Connection] = LocalSubscriptions()
-        offsets, events = DeduplicationOffsets(), SessionEvents(link, config.batch_delay)
+        offsets = DeduplicationOffsets()
+        events = SessionEvents(link, config.batch_delay)
         registry = self.connections = ConnectionRegistry()
         tracing = self._tracing = Tracing(config.node, config.topics, link)
         # A remote edge that resumes after a freeze is fenced, so it need not drop its clients as a precaution.

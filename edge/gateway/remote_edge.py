@@ -38,8 +38,12 @@ class RemoteEdge:
             KafkaAccessError: The login failed, or an ACL is missing.
             KafkaNotReadyError: Kafka is unreachable, or a topic is missing and cannot be created.
         """
-        self.config, self.counters, self._incarnation = config, Counters(), uuid.uuid4().hex
-        kafka, topics, node = config.connection, config.topics, config.node
+        self.config = config
+        self.counters = Counters()
+        self._incarnation = uuid.uuid4().hex
+        kafka = config.connection
+        topics = config.topics
+        node = config.node
         check_edge_access(config)
         create_edge_topics(kafka, topics, node)
         self._messages, self._control = edge_downlinks(config)

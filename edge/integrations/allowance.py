@@ -13,7 +13,8 @@ class Allowance:
     """It grows whenever it has run out although the target worked, so that a busy refused topic does not pile up."""
 
     def __init__(self) -> None:
-        self._size, self._used = _FIRST, 0
+        self._size = _FIRST
+        self._used = 0
         self.used_at = -math.inf
         self.is_spent = False
 
@@ -21,7 +22,8 @@ class Allowance:
         """A message is diverted."""
         if now - self.used_at > _MEMORY_SECONDS:
             self.shrink()
-        self._used, self.used_at = self._used + 1, now
+        self._used = self._used + 1
+        self.used_at = now
         self.is_spent = self._used >= self._size
 
     def renew(self, now: float, *, may_grow: bool) -> None:
@@ -29,7 +31,8 @@ class Allowance:
         if self.is_spent:
             self._size *= _GROWTH if may_grow else 1
             self.used_at = now  # messages have waited for this
-        self._used, self.is_spent = 0, False
+        self._used = 0
+        self.is_spent = False
 
     def shrink(self) -> None:
         """The target has accepted what it refused before, so its refusals prove little."""

@@ -52,8 +52,10 @@ class BridgeIntegration(Integration):
     """The remote connection is repeated for as long as the local one lasts."""
 
     def __init__(self, name: str, settings: Bridge, broker: Broker) -> None:
-        self._settings, self._remote = settings, Endpoint(settings)
-        self._outbound, self._inbound = TopicMap(settings.topics, "out"), TopicMap(settings.topics, "in")
+        self._settings = settings
+        self._remote = Endpoint(settings)
+        self._outbound = TopicMap(settings.topics, "out")
+        self._inbound = TopicMap(settings.topics, "in")
         stats = IntegrationStats(name, "bridge", str(self._remote))
         policy = RefusalPolicy(stats, "messages", max_disconnects=settings.max_disconnects)
         will = Will(settings.local_state_topic, _DOWN, 1, retain=True) if settings.local_state_topic else None
@@ -126,7 +128,8 @@ class BridgeIntegration(Integration):
             self._pass_on(message, self._inbound, self.session.sender)
 
     def _pass_on(self, message: Message, topics: TopicMap, sender: Sender) -> None:
-        packet, done = message.packet, partial(self.session.settle, message)
+        packet = message.packet
+        done = partial(self.session.settle, message)
         try:
             topic = topics.translate(packet.topic)
         except RejectedError as error:
@@ -135,7 +138,8 @@ class BridgeIntegration(Integration):
         if topic is None:
             self.session.drop(message)  # its filter was removed from the file
             return
-        qos, retain = min(packet.qos, 1), packet.retain and (message.is_inbound or self._settings.retain)
+        qos = min(packet.qos, 1)
+        retain = packet.retain and (message.is_inbound or self._settings.retain)
         sender.send(
             Publication(topic, done, qos, packet.payload, retain, packet.properties, message.expires_at)
         )
@@ -238,7 +242,8 @@ class BridgeIntegration(Integration):
             self._echoes.expect(sent.topic, sent.payload, min(qos, sent.qos), time.monotonic())
 
     def _packet(self) -> Connect:
-        settings, is_inbound = self._settings, bool(self._inbound.filters)
+        settings = self._settings
+        is_inbound = bool(self._inbound.filters)
         will = Will(settings.state_topic, _DOWN, 1, settings.retain) if settings.state_topic else None
         packet = Connect(settings.client_id or self.client_id, clean_start=False, will=will)
         if not self._is_v5:

@@ -12,7 +12,8 @@ from edge.integrations.receiver import Message
 
 def document_of(message: Message) -> Document:
     """A message without a position gets a new id and the current time, once."""
-    packet, properties = message.packet, message.packet.properties
+    packet = message.packet
+    properties = message.packet.properties
     if message.id_and_time is None:
         message.id_and_time = (
             id_and_time(message.position) if message.position else (secrets.token_hex(12), epoch_ms())

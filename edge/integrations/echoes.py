@@ -18,7 +18,8 @@ class Echoes:
     """Two generations of digests. An unexpected echo is a repeat, which No Local here keeps from looping."""
 
     def __init__(self) -> None:
-        self._older, self._newer = Counter[bytes](), Counter[bytes]()
+        self._older = Counter[bytes]()
+        self._newer = Counter[bytes]()
         self._began_at = 0.0
 
     def expect(self, topic: str, payload: bytes, qos: int, now: float) -> None:
@@ -40,9 +41,12 @@ class Echoes:
     def _age(self, now: float) -> None:
         age = now - self._began_at
         if age >= 2 * ECHO_SECONDS:
-            self._older, self._newer, self._began_at = Counter(), Counter(), now
+            self._older = Counter()
+            self._newer = Counter()
+            self._began_at = now
         elif age >= ECHO_SECONDS or len(self._newer) >= MAX_EXPECTED:
-            self._older, self._newer = self._newer, Counter()
+            self._older = self._newer
+            self._newer = Counter()
             self._began_at += min(age, ECHO_SECONDS)
 
 

@@ -57,7 +57,9 @@ class Integration(ABC):
         self.stats = stats
         self.client_id = integration_session.client_id(stats.name)
         self._gateways = Endpoint(broker)
-        self._subscriptions, self._policy, self._will = subscriptions, policy, will
+        self._subscriptions = subscriptions
+        self._policy = policy
+        self._will = will
         self._resent = Subscription(integration_session.resent_topic(stats.name), 1, retain_handling=2)
         self._subscriber = Subscriber([*subscriptions, self._resent], stats)
         self._local_policy = RefusalPolicy(stats, "publishing", is_sluicemq=True)
@@ -125,7 +127,8 @@ class Integration(ABC):
         while True:  # the receiver closes the connection to change its window, and after looking ahead
             window = self.session.receiver.next_window
             session = Session(self._accept, self.stats, self._dead_letter_topic, self._local_policy, window)
-            self.session, packet = session, replace(_persistent(self.client_id, window), will=self._will)
+            self.session = session
+            packet = replace(_persistent(self.client_id, window), will=self._will)
             try:
                 with closing(await self._gateways.connect(packet, session.receive)) as connection:
                     if self._had_session and not connection.accepted.result().session_present:
@@ -152,7 +155,9 @@ class Integration(ABC):
 
         Returns to end the connection, if there are none.
         """
-        receiver, policy, loop = self.session.receiver, self._policy, asyncio.get_running_loop()
+        receiver = self.session.receiver
+        policy = self._policy
+        loop = asyncio.get_running_loop()
         while True:
             skipped = receiver.skipped
             await asyncio.sleep(RECONNECT_SECONDS)

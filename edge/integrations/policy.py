@@ -93,7 +93,9 @@ class RefusalPolicy:
 
     def restart(self, now: float) -> None:
         """The queue begins again, so the suspects will probably return."""
-        self._earlier_suspects, self._suspects, self._restarted_at = self._suspects, {}, now
+        self._earlier_suspects = self._suspects
+        self._suspects = {}
+        self._restarted_at = now
         self.is_looking_ahead = False
         self._report_recovery()
 
@@ -103,7 +105,8 @@ class RefusalPolicy:
         """The target has accepted a topic's oldest message."""
         self._works(attempt, now, may_grow=True)
         if topic not in self._suspects:
-            self._passed, self._passed_at = self._passed + 1, now
+            self._passed = self._passed + 1
+            self._passed_at = now
         if self._diverted:
             self._diverted.pop(topic, None)
         if self._is_failing:
@@ -250,8 +253,10 @@ class RefusalPolicy:
         if suspect is None:
             suspect = _Suspect(now, refusal, self._passed)
             self.is_working = self._is_sluicemq
-            self._suspected_attempt, self._suspected_at = max(self._suspected_attempt, attempt), now
-        self._suspects[topic], suspect.refusal = suspect, refusal
+            self._suspected_attempt = max(self._suspected_attempt, attempt)
+            self._suspected_at = now
+        self._suspects[topic] = suspect
+        suspect.refusal = refusal
         return suspect
 
     def _diversions(self, topic: str, refusal: Refusal, now: float) -> int:
@@ -270,7 +275,8 @@ class RefusalPolicy:
 
     def _has_waited(self, suspect: _Suspect, share: float, now: float) -> bool:
         """A target that fails as a whole, or accepts a suspect after all, may be doing so at random."""
-        doubted_at, last = max(self._target_failed_at, self.recovered_at), self._last_diversion
+        doubted_at = max(self._target_failed_at, self.recovered_at)
+        last = self._last_diversion
         if last.refusal == suspect.refusal and max(doubted_at, now - _MEMORY_SECONDS) < last.at:
             return True
         return now - max(suspect.since, doubted_at) >= share * PATIENCE_SECONDS

@@ -187,7 +187,8 @@ class Receiver:
 
     def release(self, message: Message) -> None:
         """Acknowledge what is finished, in the order of arrival [MQTT-4.6.0-2]."""
-        held, connection = self._held, self._connection
+        held = self._held
+        connection = self._connection
         if not message.packet.qos:
             self._qos_0_bytes -= message.size
         if self._kept_topics is not None:
@@ -215,7 +216,8 @@ class Receiver:
         if self._is_ending:
             return False
         if self._held_bytes >= MAX_HELD_BYTES:
-            self._is_ending, self.next_window = True, min(WINDOW, 1 + len(self._held) // 2)
+            self._is_ending = True
+            self.next_window = min(WINDOW, 1 + len(self._held) // 2)
             return False
         if not self._held:
             self._position = message.position
@@ -227,7 +229,9 @@ class Receiver:
         return True
 
     def _message(self, packet: Publish) -> Message:
-        properties, position, expires_at = packet.properties, None, None
+        properties = packet.properties
+        position = None
+        expires_at = None
         pairs = properties.user_properties
         if self._is_local and packet.qos and pairs and pairs[-1][0] == POSITION_PROPERTY:
             position = pairs[-1][1]

@@ -56,7 +56,8 @@ class Requests:
 
     def build(self, documents: Sequence[Document]) -> Request:
         """The request for a message or batch; raises `RejectedError`."""
-        first, ids = documents[0], ",".join(document.id for document in documents)
+        first = documents[0]
+        ids = ",".join(document.id for document in documents)
         body, headers = self._content(documents, ids)
         headers["user-agent"] = self._agent
         headers["webhook-id"] = ids if len(documents) == 1 else hashlib.sha256(ids.encode()).hexdigest()[:32]
@@ -83,7 +84,8 @@ class Requests:
         return headers
 
     def _content(self, documents: Sequence[Document], ids: str) -> tuple[bytes, dict[str, str]]:
-        first, is_batch = documents[0], self._settings.batch_size > 1
+        first = documents[0]
+        is_batch = self._settings.batch_size > 1
         if self._settings.format == "json":
             return msgspec.json.encode(documents if is_batch else first), {"content-type": "application/json"}
         headers = {"content-type": "application/octet-stream"}

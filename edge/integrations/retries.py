@@ -34,7 +34,8 @@ async def keep_trying(
 
     try:
         while True:
-            may_be_refusal, began_at = False, loop.time()
+            may_be_refusal = False
+            began_at = loop.time()
             try:
                 await attempt(lambda: timers.append(loop.call_later(STEADY_SECONDS, recovered)))
                 recovered()

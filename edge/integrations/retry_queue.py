@@ -83,7 +83,8 @@ class RetryQueue(Generic[Item]):
 
     def take(self, now: float) -> Item:
         """Remove what `peek` has returned, for an attempt."""
-        item, policy = self._ready.popleft(), self._policy
+        item = self._ready.popleft()
+        policy = self._policy
         item.attempt = policy.attempts = policy.attempts + 1
         item.sent_at = now
         return item

@@ -48,7 +48,8 @@ class Sender:
     def __init__(
         self, policy: RefusalPolicy, max_in_flight: int = WINDOW, max_rate: float | None = None
     ) -> None:
-        self._policy, self._max_in_flight = policy, max_in_flight
+        self._policy = policy
+        self._max_in_flight = max_in_flight
         self._pace = Pace(max_rate, 0.0) if max_rate else None
         self._queue = RetryQueue[Publication](policy)
         self._in_flight: dict[Publication, None] = {}
@@ -68,7 +69,8 @@ class Sender:
 
     def attach(self, connection: Connection, on_sent: Callable[[Publication], None] | None = None) -> None:
         """Send on this connection, beginning with what the previous one left unacknowledged."""
-        self._connection, self._on_sent = connection, on_sent
+        self._connection = connection
+        self._on_sent = on_sent
         self._answers = self._qos_0_attempt = 0
         self._queue.put_back(self._in_flight, None, _now())
         self._in_flight.clear()
@@ -87,7 +89,9 @@ class Sender:
             self._queue.refused(suspect, Refusal(scope, str(error), ends_connection=True), _now())
 
     def _fill(self, connection: Connection) -> None:
-        queue, in_flight, now = self._queue, self._in_flight, _now()
+        queue = self._queue
+        in_flight = self._in_flight
+        now = _now()
         window = min(self._max_in_flight, 1 + self._answers)
         while len(in_flight) < window and connection.core.has_room and not (in_flight and self._is_alone):
             if (publication := queue.peek(now, is_idle=not in_flight)) is None:
@@ -138,7 +142,8 @@ class Sender:
         self._timer = None if at is None else asyncio.get_running_loop().call_at(at, connection.flush_soon)
 
     def _completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        publication, code = cast(Publication, event.message.tag), event.reason_code
+        publication = cast(Publication, event.message.tag)
+        code = event.reason_code
         refusal = None
         if code >= FAILURE:
             refusal = Refusal(scope_of_puback(code), f"{connection.name} answered {reason_text(code)}")

@@ -32,7 +32,8 @@ class Session:
         policy: RefusalPolicy,
         window: int = WINDOW,
     ) -> None:
-        self._stats, self._dead_letter_topic = stats, dead_letter_topic
+        self._stats = stats
+        self._dead_letter_topic = dead_letter_topic
         self.connection: Connection
         self.receiver = Receiver(forward, stats, is_local=True, window=window)
         self.sender = Sender(policy)
@@ -66,8 +67,10 @@ class Session:
         message.finish()
 
     def _divert(self, message: Message, reason: str) -> None:
-        document, topic = document_of(message), self._dead_letter_topic
-        document.error, document.direction = reason, INBOUND if message.is_inbound else OUTBOUND
+        document = document_of(message)
+        topic = self._dead_letter_topic
+        document.error = reason
+        document.direction = INBOUND if message.is_inbound else OUTBOUND
         letter = msgspec.json.encode(document)
         limit = self.connection.accepted.result().properties.maximum_packet_size or UNLIMITED_PACKET_SIZE
         size = max(_HEADER_BYTES, limit - _HEADER_BYTES - len(topic.encode()))

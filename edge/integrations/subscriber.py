@@ -23,7 +23,8 @@ class Subscriber:
     """It outlives connections. The coroutines raise `IntegrationError` when theirs ends."""
 
     def __init__(self, subscriptions: Iterable[Subscription], stats: IntegrationStats) -> None:
-        self._subscriptions, self._stats = list(subscriptions), stats
+        self._subscriptions = list(subscriptions)
+        self._stats = stats
         self.has_subscribed = False
         """Whether any filter has ever been granted."""
         self._doubtful: set[str] = set()

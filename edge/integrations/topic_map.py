@@ -78,7 +78,8 @@ def delivered_filter(filter: str) -> str:
 def _tree(entry: BridgedTopics, *, is_outbound: bool) -> _Tree:
     filter = entry.filter.filter
     if entry.remote_topic:  # the whole topic is the prefix
-        local, remote = (filter, f"{filter}/"), (entry.remote_topic, f"{entry.remote_topic}/")
+        local = (filter, f"{filter}/")
+        remote = (entry.remote_topic, f"{entry.remote_topic}/")
     else:
         local = entry.local_prefix + filter, entry.local_prefix
         remote = entry.remote_prefix + filter, entry.remote_prefix

@@ -69,7 +69,9 @@ class WebhookIntegration(Integration):
     """Retries without a limit, while later messages wait in the session."""
 
     def __init__(self, name: str, settings: Webhook, broker: Broker) -> None:
-        self._settings, self._requests, self._tls = settings, Requests(settings), tls_context(settings)
+        self._settings = settings
+        self._requests = Requests(settings)
+        self._tls = tls_context(settings)
         filters = [pattern.filter for pattern in settings.filters]
         self._is_wanted = cached_by_topic(lambda topic: any(matches(filter, topic) for filter in filters))
         subscriptions = [
@@ -111,10 +113,8 @@ class WebhookIntegration(Integration):
         await retries.until_first(*map(self._drain, self._lanes))
 
     async def _drain(self, lane: _Lane) -> NoReturn:
-        backoff, loop = (
-            Backoff(retries.FIRST_PAUSE_SECONDS, retries.LONGEST_PAUSE_SECONDS),
-            asyncio.get_running_loop(),
-        )
+        backoff = Backoff(retries.FIRST_PAUSE_SECONDS, retries.LONGEST_PAUSE_SECONDS)
+        loop = asyncio.get_running_loop()
         async with self._client() as client:
             while True:
                 if not (batch := await self._next_batch(lane)):
@@ -127,7 +127,8 @@ class WebhookIntegration(Integration):
                     backoff.reset()
 
     async def _next_batch(self, lane: _Lane) -> list[_Posting]:
-        queue, loop = lane.queue, asyncio.get_running_loop()
+        queue = lane.queue
+        loop = asyncio.get_running_loop()
         while (queued := queue.peek(loop.time(), is_idle=True)) is None:
             lane.added.clear()
             with suppress(TimeoutError):
@@ -135,7 +136,9 @@ class WebhookIntegration(Integration):
                     await lane.added.wait()
         if len(queue) < lane.batch_size and self._policy.last_refusal(queued.topic) is None:
             await asyncio.sleep(BATCH_WAIT_SECONDS)
-        batch, size, now = list[_Posting](), 0, loop.time()
+        batch = list[_Posting]()
+        size = 0
+        now = loop.time()
         while len(batch) < lane.batch_size and size < MAX_BATCH_BYTES:
             queued = queue.peek(now, is_idle=not batch)
             goes_alone = queued is not None and self._policy.last_refusal(queued.topic) is not None
@@ -186,7 +189,8 @@ class WebhookIntegration(Integration):
         scope = scope_of_status(response.status_code)
         seconds = retry_after(response.headers.get("retry-after", ""), time.time())
         if seconds and not scope.blames_message:
-            self._not_before, scope = max(self._not_before, loop.time() + seconds), Scope.TARGET
+            self._not_before = max(self._not_before, loop.time() + seconds)
+            scope = Scope.TARGET
         return Refusal(scope, self._describe(response))
 
     async def _wait_for_turn(self, messages: int) -> None:
@@ -199,7 +203,8 @@ class WebhookIntegration(Integration):
             await asyncio.sleep(seconds)
 
     async def _exchange(self, client: httpx.AsyncClient, request: httpx.Request) -> httpx.Response:
-        origin, seconds = self._requests.origin, self._settings.timeout_seconds
+        origin = self._requests.origin
+        seconds = self._settings.timeout_seconds
         try:
             async with (
                 asyncio.timeout(seconds),

@@ -60,7 +60,8 @@ def reporting(
     integrations: Sequence[Integration], kafka: Kafka, topics: KafkaTopics, worker: str
 ) -> Iterator[None]:
     """Measure the backlogs and write state records, in a thread. Forwarding does not depend on it."""
-    offsets, producer = Offsets(kafka, timeout=_KAFKA_SECONDS), new_best_effort_producer(kafka)
+    offsets = Offsets(kafka, timeout=_KAFKA_SECONDS)
+    producer = new_best_effort_producer(kafka)
 
     def records() -> Iterator[tuple[bytes, bytes]]:
         queues = {integration: (topics.application(integration.client_id), 0) for integration in integrations}

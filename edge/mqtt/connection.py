@@ -294,7 +294,8 @@ class Connection(Wire):
         self.messages_out += 1
         self.last_out_at = delivery.offered_at
         if self._sent_aliases is not None:
-            message, flags = delivery.message, self._frame_flags | delivery.qos << 1 | delivery.retain
+            message = delivery.message
+            flags = self._frame_flags | delivery.qos << 1 | delivery.retain
             aliased = self._sent_aliases.shared_parts(
                 message,
                 flags,

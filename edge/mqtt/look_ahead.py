@@ -73,7 +73,9 @@ def independent_changes(
     aliases: Mapping[int, str],
 ) -> Iterator[tuple[int, Change]]:
     """The waiting changes that can begin now, with their positions. No publish may be in progress."""
-    names, size, change_bytes = _Names(), 0, 0
+    names = _Names()
+    size = 0
+    change_bytes = 0
     for change in unconfirmed:
         for filter in filters_of(change):
             names.add(filter)

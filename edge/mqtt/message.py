@@ -112,8 +112,10 @@ class OutgoingMessage:
     def drop_content(self) -> None:
         """Free all but the tag and the topic's beginning, once it is written and will not be resent from here."""
         self.topic = self.topic[:SHOWN_TOPIC_CHARACTERS]
-        self.payload, self.size = b"", 0
-        self.properties, self._fields = NO_PROPERTIES, None
+        self.payload = b""
+        self.size = 0
+        self.properties = NO_PROPERTIES
+        self._fields = None
         self._parts.clear()
         self._stripped = None
 

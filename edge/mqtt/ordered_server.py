@@ -73,7 +73,8 @@ class DeferredChanges:
 
     def blocks(self, first: int) -> bool:
         """Whether the packet with this first byte must wait."""
-        kind, qos = first >> 4, first >> 1 & 3
+        kind = first >> 4
+        qos = first >> 1 & 3
         return self.holds_qos2 and (kind == PacketType.PUBREL or (kind == PacketType.PUBLISH and qos == 2))
 
 
@@ -184,7 +185,8 @@ class OrderedServerConnection(ServerConnection):
 
     def answer_pings(self) -> None:
         """Answer the PINGREQs that are held."""
-        count, self._held_pings = self._held_pings, 0
+        count = self._held_pings
+        self._held_pings = 0
         if self.state is State.CONNECTED:
             for _ in range(count):
                 super()._on_pingreq(PingReq())
@@ -238,7 +240,8 @@ class OrderedServerConnection(ServerConnection):
         if self._ahead is not None and self._are_answers_next:
             self._send_answers(self._ahead.take_unsent())
             return decoded
-        repeated, self._repeated = self._repeated, None
+        repeated = self._repeated
+        self._repeated = None
         try:
             if isinstance(repeated, Publish):
                 self._dispatch[PacketType.PUBLISH](self, repeated)
@@ -260,7 +263,9 @@ class OrderedServerConnection(ServerConnection):
     def shed(self) -> None:
         """Drop waiting QoS 0 publishes, and new ones until the backlog moves, so that pings can be read."""
         self._is_shedding = True
-        frames, self._backlog, self._backlog_bytes = self._backlog or (), None, 0
+        frames = self._backlog or ()
+        self._backlog = None
+        self._backlog_bytes = 0
         for first, body in frames:
             self._on_unexpected(first, body)
 
@@ -268,7 +273,8 @@ class OrderedServerConnection(ServerConnection):
         """Let later packets pass SUBSCRIBE and UNSUBSCRIBE. With ``holds_qos2``, QoS 2 and what follows it wait."""
         self._end_look_ahead()
         if self._deferred is None:
-            self._deferred, self._decoding = DeferredChanges(self.limits.maximum_held_bytes), None
+            self._deferred = DeferredChanges(self.limits.maximum_held_bytes)
+            self._decoding = None
         self._deferred.holds_qos2 = holds_qos2
         self.release_packets()
 
@@ -298,7 +304,9 @@ class OrderedServerConnection(ServerConnection):
         """End ``is_answering``: send the DISCONNECT, if there is one, and have the transport closed."""
         if self._goodbye is not None:
             self._send(self._goodbye)
-        self._goodbye, self.is_answering, self.close_wanted = None, False, True
+        self._goodbye = None
+        self.is_answering = False
+        self.close_wanted = True
 
     def receive_data(self, data: bytes, now: float) -> None:
         """Take bytes from the client, unless its input has ended."""
@@ -408,7 +416,8 @@ class OrderedServerConnection(ServerConnection):
         else:
             self._decoding = self._decoding or read_in_steps(first, body, self._version)
             if (change := next(self._decoding)) is not None:
-                self._decoding, self._change_kind = None, first >> 4
+                self._decoding = None
+                self._change_kind = first >> 4
                 self._begin_change(cast(Change, change), *self._pop(backlog))
                 self._look_ahead(backlog)
             return min(len(body), STEP_BYTES)
@@ -447,7 +456,8 @@ class OrderedServerConnection(ServerConnection):
 
     def _end_look_ahead(self) -> None:
         """Answer early changes without waiting for their turn, which may never come."""
-        ahead, self._ahead = self._ahead, None
+        ahead = self._ahead
+        self._ahead = None
         if ahead is not None:
             self._backlog = deque(frame for frame in self._backlog or () if frame[1] is not BEGUN) or None
             self._backlog_bytes -= (ahead.unconfirmed + len(ahead.confirmed)) * _OVERHEAD
@@ -504,7 +514,8 @@ class OrderedServerConnection(ServerConnection):
         was_open = self.state is State.CONNECTED
         super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
         if was_open and self.unfinished:
-            self.is_answering, self.close_wanted = True, False
+            self.is_answering = True
+            self.close_wanted = False
 
     def _say_goodbye(self, packet: Disconnect) -> None:
         if self.unfinished:

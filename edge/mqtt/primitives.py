@@ -36,7 +36,8 @@ class PacketCursor:
 
     def take(self, count: int) -> bytes:
         """The next ``count`` bytes."""
-        start, stop = self.at, self.at + count
+        start = self.at
+        stop = self.at + count
         if stop > self.end:
             raise malformed("the packet ends in the middle of a field")
         self.at = stop
@@ -73,7 +74,8 @@ class PacketCursor:
 
     def binary(self) -> bytes:
         """Binary Data: a length of two bytes, then that many bytes."""
-        data, start = self.data, self.at + 2
+        data = self.data
+        start = self.at + 2
         if start > self.end or (stop := start + (data[start - 2] << 8 | data[start - 1])) > self.end:
             raise malformed("the packet ends in the middle of a field")
         self.at = stop

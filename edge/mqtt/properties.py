@@ -264,7 +264,8 @@ def encode_property_fields(properties: Properties, place: int) -> bytes:
     parts: list[bytes] = []
     values = properties.__dict__
     for name in sorted(values, key=_ROWS_BY_NAME.__getitem__) if len(values) > 1 else values:
-        row, value = _ROWS_BY_NAME[name], values[name]
+        row = _ROWS_BY_NAME[name]
+        value = values[name]
         if value is None or (value == () and row.repeatable):
             continue
         if place not in row.places:

@@ -214,7 +214,8 @@ def _subscription(topic_filter: str, options: int, version: ProtocolVersion) -> 
         options &= 3  # MQTT 3.1 reserves the other bits but does not specify their value.
     elif options & (0xC0 if version is V5 else 0xFC):
         raise malformed("subscription options have a reserved bit set")  # [MQTT-3.8.3-5]
-    qos, handling = options & 3, options >> 4 & 3
+    qos = options & 3
+    handling = options >> 4 & 3
     if qos == 3 or handling == 3:
         raise violation("subscription options have a QoS or retain handling of 3")
     no_local = options & 4 == 4

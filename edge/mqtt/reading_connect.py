@@ -27,7 +27,8 @@ def read_connect(_first: int, body: bytes, _version: ProtocolVersion) -> Connect
             protocol is not MQTT.
     """
     cursor = PacketCursor(body)
-    name, level = cursor.binary(), cursor.byte()
+    name = cursor.binary()
+    level = cursor.byte()
     is_bridge = level in _BRIDGE_LEVELS
     version = _version_of(name, level - BRIDGE_FLAG if is_bridge else level)
     try:

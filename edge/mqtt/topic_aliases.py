@@ -58,7 +58,8 @@ class SentAliases:
         maximum_packet_size: int,
     ) -> Parts | None:
         """Like ``parts``, without copying a large message."""
-        aliases, topic = self._aliases, message.topic
+        aliases = self._aliases
+        topic = message.topic
         alias = aliases.get(topic)
         if alias is not None:
             return message.encode(flags, subscription_ids, remaining, alias, with_topic=False)

@@ -29,7 +29,8 @@ def import_blocks(
     Raises:
         InvalidError: A line is invalid; the message has its number.
     """
-    report, now_ms = ImportReport(), epoch_ms()
+    report = ImportReport()
+    now_ms = epoch_ms()
     stored = DiskDict((_key(block), block) for block in repository.scan())
     blocks: DiskDict[Block] = DiskDict()
     for number, row in read_rows(text, _COLUMNS, "value", report.warnings, ignored_columns):

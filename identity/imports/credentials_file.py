@@ -142,7 +142,8 @@ def _text(row: Row, stored: Credentials | None, column: str) -> str:
 def _authentication(row: Row, stored: Credentials | None) -> Credentials:
     """The fields that depend on the kind. `stored` may be of another kind and lack some of them."""
     value = partial(_text, row, stored)
-    name, password_hash = value("name"), without_label(row.get("password_hash", ""))
+    name = value("name")
+    password_hash = without_label(row.get("password_hash", ""))
     if password_hash and row.get("password"):
         raise InvalidError("the row has both a password and a password hash: empty one of them")
     if looks_like_hash(row.get("password", "")):

@@ -76,7 +76,8 @@ class CredentialsImport:
             InvalidError: It is invalid or repeats a name.
             EntryExistsError: Other credentials are for the same client.
         """
-        name, before = credentials.name, self.stored.get(credentials.name)
+        name = credentials.name
+        before = self.stored.get(credentials.name)
         if self._lines.setdefault(name, line) != line:
             raise InvalidError(f"the name is already used in line {self._lines[name]}: remove one of them")
         if password and isinstance(credentials, ScramCredentials):
@@ -113,7 +114,8 @@ class CredentialsImport:
         return self.report
 
     def _hash_passwords(self) -> None:
-        done, total = 0, len(self._passwords)
+        done = 0
+        total = len(self._passwords)
         if total:
             self._hashing.progress(done, total)
         names = iter(self._passwords)

@@ -57,7 +57,8 @@ def widened_credentials(before: Credentials, after: Credentials) -> Iterator[str
     if before.client_type != after.client_type:
         yield f"changes from {before.client_type} to {after.client_type}"
     for name, label in _CLIENT_FIELDS.items():
-        old, new = getattr(before, name, None), getattr(after, name, None)
+        old = getattr(before, name, None)
+        new = getattr(after, name, None)
         if old is not None and new is None:
             yield f"no longer requires the {label} {old!r}"
         elif old not in (None, new):
@@ -73,7 +74,8 @@ def widened_credentials(before: Credentials, after: Credentials) -> Iterator[str
 
 def _widened_limits(before: Limits, after: Limits) -> Iterator[str]:
     for name, label in LABELS.items():
-        old, new = getattr(before, name), getattr(after, name)
+        old = getattr(before, name)
+        new = getattr(after, name)
         if old is None:
             continue
         if new is None:
@@ -93,7 +95,8 @@ def _is_faster(rate: str, other: str) -> bool:
 def widened_rules(before: Rules, after: Rules) -> Iterator[str]:
     """Describe new allow rules and removed deny rules. RE2 patterns are compared as text, so any new one counts."""
     for action in Action:
-        old, new = patterns_of(before, action), patterns_of(after, action)
+        old = patterns_of(before, action)
+        new = patterns_of(after, action)
         if old is None:
             continue
         for rule in (EVERYTHING,) if new is None else new:

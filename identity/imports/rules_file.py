@@ -42,7 +42,8 @@ def import_rules(
     changed: DiskDict[Credentials] = DiskDict()
     for number, row in read_rows(text, _COLUMNS, "credentials", report.warnings, ignored_columns):
         with at_line(number):
-            name, action = row["credentials"], one_of(Action, row.get("action", ""), "action")
+            name = row["credentials"]
+            action = one_of(Action, row.get("action", ""), "action")
             of_row = [(action, rule) for rule in _rules(row)]
             alone = _with_all(of_row, Rules())
             if name not in stored:
@@ -70,7 +71,8 @@ def _rules(row: Row) -> list[str]:
     if len(filled) != 1:
         cause = "the row has several rules" if filled else "a pattern is empty"
         raise InvalidError(f"{cause}: fill in one of the columns {', '.join(_MARKERS)}")
-    marker, cell = _MARKERS[filled[0]], row[filled[0]]
+    marker = _MARKERS[filled[0]]
+    cell = row[filled[0]]
     # As in a credentials file, ; separates filters. In a pattern it may be part of the syntax.
     items = map(str.strip, cell.split(";")) if marker and ";" in cell else [cell]
     texts = (unescape_cell(item) for item in items if item)

@@ -127,7 +127,8 @@ class ScramConversation:
 
     async def respond(self, data: bytes | None) -> Proven | Failure:
         """Process the client-final message."""
-        server, self._server = self._server, None
+        server = self._server
+        self._server = None
         if server is None:
             return self._fail("unexpected response: no challenge is pending")
         try:

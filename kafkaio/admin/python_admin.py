@@ -130,7 +130,8 @@ def _load_key(context: ssl.SSLContext, pem: str) -> None:
 
 class _TokenProvider(AbstractTokenProvider):  # type: ignore[misc]  # kafka-python has no types
     def __init__(self, fetch: Callable[[], str], extensions: dict[str, str]) -> None:
-        self._fetch, self._extensions = fetch, extensions
+        self._fetch = fetch
+        self._extensions = extensions
 
     def token(self) -> str:
         return self._fetch()

@@ -86,7 +86,8 @@ class TopicAdmin:
 
     def close(self) -> None:
         """Close the connection."""
-        client, self._client = self._client, None
+        client = self._client
+        self._client = None
         if client is not None:
             client.close()
 

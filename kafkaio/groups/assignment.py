@@ -77,7 +77,10 @@ class Assignment(Generic[State]):
     """Loads partitions in the background, and fetches each from where its state ends."""
 
     def __init__(self, spec: GroupSpec, role: GroupRole[State], consumer: Consumer, stalls: Stalls) -> None:
-        self._spec, self._role, self._consumer, self._stalls = spec, role, consumer, stalls
+        self._spec = spec
+        self._role = role
+        self._consumer = consumer
+        self._stalls = stalls
         self._slots: dict[int, _Slot[State]] = {}
         self._id_of = spec.transactional_id or str
         self._writers = Writers(spec.kafka, self._id_of)
@@ -154,7 +157,8 @@ class Assignment(Generic[State]):
             {number: slot.end for number, slot in polled.items() if slot.end is not None},
         )
         for slot in polled.values():
-            slot.records, slot.end = [], None
+            slot.records = []
+            slot.end = None
         return batch
 
     def uncopied(self) -> list[TopicPartition]:
@@ -171,14 +175,17 @@ class Assignment(Generic[State]):
         now = time.monotonic()
         is_due = self._awaits_generation or now - self._membership_at > _MEMBERSHIP_AGE
         if self._spec.transactional_id and is_due:
-            self._membership, self._membership_at = self._consumer.consumer_group_metadata(), now
+            self._membership = self._consumer.consumer_group_metadata()
+            self._membership_at = now
 
     def pause(self) -> None:
         """Stop fetching until `resume`."""
         for number, slot in self._slots.items():
             if slot.is_fetching:
                 self._consumer.pause([TopicPartition(self._spec.topic, number)])
-                slot.is_fetching, slot.records, slot.end = False, [], None
+                slot.is_fetching = False
+                slot.records = []
+                slot.end = None
 
     def resume(self) -> None:
         """Fetch every loaded partition. No batch may be in progress."""
@@ -244,7 +251,8 @@ class Assignment(Generic[State]):
             current = self._membership
             return polled_as if any(slot.cancelled.is_set() for slot in loaded.values()) else current
 
-        first, sent_as = offsets[0].partition, None
+        first = offsets[0].partition
+        sent_as = None
         moved = [
             position for position in offsets if position.offset != loaded[position.partition].copied_offset
         ]
@@ -279,10 +287,12 @@ class Assignment(Generic[State]):
     # loader threads
 
     def _load(self, number: int, slot: _Slot[State], lookup: Consumer | None, backoff: float) -> State:
-        spec, is_cancelled = self._spec, slot.cancelled.is_set
+        spec = self._spec
+        is_cancelled = slot.cancelled.is_set
         slot.cancelled.wait(backoff)
         began_at = time.monotonic()
-        committed, ends = TopicPartition(spec.topic, number), {}
+        committed = TopicPartition(spec.topic, number)
+        ends = {}
         offsets = Offsets(spec.kafka, committed=False, is_cancelled=is_cancelled)
         if lookup is not None:
             if spec.state_topics:

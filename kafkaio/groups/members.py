@@ -41,7 +41,9 @@ class GroupDescriber:
 
     def __init__(self, kafka: Kafka, group: str, topic: str) -> None:
         """`topic` is one that the group reads."""
-        self._clients, self._group, self._topic = shared_clients(kafka), group, topic
+        self._clients = shared_clients(kafka)
+        self._group = group
+        self._topic = topic
         self.round_trip = self._clients.round_trip
         self._failing_since: float | None = None
         self._newer_requests: _NewerRequests | None = None
@@ -53,7 +55,8 @@ class GroupDescriber:
 
     def describe(self) -> GroupMembers | None:
         """The group now; None unless every broker answers and at most one claims to coordinate it."""
-        admin, timeout = self._clients.admin, self.round_trip.limit(_DESCRIBE)
+        admin = self._clients.admin
+        timeout = self.round_trip.limit(_DESCRIBE)
         if self._newer_requests is not None:
             return self._newer_requests.describe(self._group, timeout)
         try:
@@ -107,7 +110,8 @@ class _NewerRequests:
 
     def close(self) -> None:
         with self._lock:
-            client, self._client = self._client, None
+            client = self._client
+            self._client = None
             if client is not None:
                 client.close()
 

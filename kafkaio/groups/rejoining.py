@@ -27,7 +27,8 @@ def await_recovery(spec: GroupSpec, stopping: threading.Event) -> None:
 
 
 def _await_recovery(spec: GroupSpec, stopping: threading.Event, describer: GroupDescriber) -> None:
-    seconds, cut_off_at = _RECOVERY_REQUESTS * describer.round_trip.request_seconds, time.monotonic()
+    seconds = _RECOVERY_REQUESTS * describer.round_trip.request_seconds
+    cut_off_at = time.monotonic()
     while not stopping.wait(_POLL):
         if spec.is_cut_off():
             cut_off_at = time.monotonic()

@@ -84,7 +84,8 @@ class Takeover:
         If the partition ends before that, it was truncated or recreated. A role that drops duplicates (`may_replay`)
         then reads it from the start; any other continues at its end.
         """
-        topic, number = self.committed.topic, self.partition
+        topic = self.committed.topic
+        number = self.partition
         end = self.ends[topic]
         if 0 <= saved < end and self.count_deleted is not None:
             self.count_deleted(deleted := deleted_unread(self.offsets, topic, number, saved))
@@ -121,7 +122,8 @@ class GroupBatch(Generic[State]):
         commit: Commit,
         ends: Mapping[int, int] | None = None,
     ) -> None:
-        self.states, self.records = states, records
+        self.states = states
+        self.records = records
         self.ends = ends or {}
         """The end offsets that this poll reached, past transaction markers and aborted records."""
         self.changed = set(records)

@@ -44,7 +44,9 @@ class Stalls:
         limit: Callable[[float, float], float] = lambda seconds, _round_trips: seconds,
     ) -> None:
         """`limit` is the cluster's `RoundTrip.limit`."""
-        self._name, self._clock, self._limit = name, clock, limit
+        self._name = name
+        self._clock = clock
+        self._limit = limit
         self._retriable = (KafkaException, KafkaIOError, *retriable)
         self._stalls: dict[Subject, _Stall] = {}
 

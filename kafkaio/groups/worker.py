@@ -70,7 +70,9 @@ class GroupWorker(Generic[State]):
         """Set it to stop without waiting."""
         self.loaded = threading.Event()
         """Set once the first assignment has been loaded, or by `stop`."""
-        self._spec, self._role, self._after = spec, role, after
+        self._spec = spec
+        self._role = role
+        self._after = after
         self._stalls = Stalls(spec.name, spec.retriable, limit=round_trip(spec.kafka).limit)
         self._thread = threading.Thread(target=self._run, name=spec.name, daemon=True)
 
@@ -126,13 +128,17 @@ class _Member(Generic[State]):
     def __init__(
         self, spec: GroupSpec, role: GroupRole[State], consumer: Consumer, stalls: Stalls, join_timeout: float
     ) -> None:
-        self._spec, self._role, self._consumer, self._stalls = spec, role, consumer, stalls
+        self._spec = spec
+        self._role = role
+        self._consumer = consumer
+        self._stalls = stalls
         self._assignment = Assignment(spec, role, consumer, stalls)
         self._processor = ThreadPoolExecutor(1, f"{spec.name} batch")
         self._processing: Future[None] | None = None
         self._has_joined = False
         self._round_trip = round_trip(spec.kafka)
-        self._join_timeout, self._joining_since = join_timeout, math.inf
+        self._join_timeout = join_timeout
+        self._joining_since = math.inf
         self._is_rebalancing = False
         self._refreshed_at = time.monotonic()
 
@@ -184,7 +190,8 @@ class _Member(Generic[State]):
             batch.commit(uncopied, lambda _: None)
             batch.changed.clear()
         for number, records in batch.records.items():
-            first, position = min(map(offset_of, records)), batch.states[number].next_offset
+            first = min(map(offset_of, records))
+            position = batch.states[number].next_offset
             if first < position:
                 raise KafkaNotReadyError(f"The offsets of {spec.topic} partition {number} went back")
             if spec.count_deleted and first > position + MARKERS_IN_A_ROW:
@@ -237,7 +244,8 @@ class _Member(Generic[State]):
 
     def _leave(self) -> None:
         """A static member leaves on `unsubscribe` but not on `close`, and only once it has a member id."""
-        consumer, deadline = self._consumer, time.monotonic() + self._round_trip.limit(_LEAVE)
+        consumer = self._consumer
+        deadline = time.monotonic() + self._round_trip.limit(_LEAVE)
         while not self._has_joined and time.monotonic() < deadline:
             self._poll(_TICK)
         consumer.unsubscribe()
@@ -256,7 +264,8 @@ class _Member(Generic[State]):
         raise error(f"no assignment within {waited:.0f} s (member id: {self._consumer.memberid() or 'none'})")
 
     def _await_assignment(self, *, is_rebalancing: bool = False) -> None:
-        self._joining_since, self._is_rebalancing = time.monotonic(), is_rebalancing
+        self._joining_since = time.monotonic()
+        self._is_rebalancing = is_rebalancing
         self._stalls.begin(_MEMBERSHIP, f"cannot join the group {self._spec.group} on {self._spec.topic}")
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
@@ -266,7 +275,8 @@ class _Member(Generic[State]):
         )
         consumer.pause(partitions)
         self._assignment.add(partition.partition for partition in partitions)
-        self._has_joined, self._joining_since = True, math.inf
+        self._has_joined = True
+        self._joining_since = math.inf
         self._stalls.end(_MEMBERSHIP)
         self._role.rebalanced(is_lost=False)
 

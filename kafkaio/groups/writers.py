@@ -33,7 +33,8 @@ class Writers:
         self.current: Writer | None = None
         self.blocked: set[str] = set()
         """The ids whose last transaction lost a destination. Their next fencing may use a spare."""
-        self._kafka, self._id_of = kafka, id_of
+        self._kafka = kafka
+        self._id_of = id_of
         self._lock = threading.Lock()
         self._fencing: dict[str, threading.Lock] = {}
         """By id, so that an abandoned load cannot fence a later one."""

@@ -76,7 +76,8 @@ def expression_of(spark: SparkSession, value: Column) -> Any:
 
 def operators_above(before: DataFrame, after: DataFrame) -> Iterator[Plan]:
     """The operators of `after` along their first inputs, from the top down to `before` or a leaf, which comes last."""
-    plan, start = analyzed(after), analyzed(before).canonicalized()
+    plan = analyzed(after)
+    start = analyzed(before).canonicalized()
     yield plan
     while not plan.canonicalized().equals(start) and not plan.children().isEmpty():
         yield (plan := plan.children().apply(0))

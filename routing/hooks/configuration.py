@@ -179,7 +179,8 @@ class _Entry:
 
     def statement(self, folder: Path) -> Statement | None:
         """The statement in `sql`, or in the file named by `file`."""
-        text, name = self.text("sql"), self.text("file")
+        text = self.text("sql")
+        name = self.text("file")
         if text is not None and name is not None:
             raise HooksError(f"{self.location}: both sql and file are set; remove one")
         if name is not None:
@@ -203,7 +204,8 @@ def _lookup(entry: _Entry, name: str) -> Lookup:
 
 def _transformation(entry: _Entry, folder: Path) -> Transformation:
     entry.only("sql", "file", "function", "on_error")
-    sql, function = entry.statement(folder), entry.text("function")
+    sql = entry.statement(folder)
+    function = entry.text("function")
     if (sql is None) == (function is None):
         raise HooksError(f"{entry.location}: set exactly one of sql, file and function")
     if (on_error := entry.text("on_error") or DROP) not in (DROP, SKIP):
@@ -213,7 +215,8 @@ def _transformation(entry: _Entry, folder: Path) -> Transformation:
 
 def _rule(entry: _Entry, folder: Path) -> Rule:
     entry.only("name", "number", "sql", "file", "kafka_topic")
-    name, number = entry.needed_text("name"), entry.number("number", MAX_RULES)
+    name = entry.needed_text("name")
+    number = entry.number("number", MAX_RULES)
     if (sql := entry.statement(folder)) is None:
         raise HooksError(f"{entry.location}: set sql or file")
     return Rule(name, number, sql, entry.text("kafka_topic"))

@@ -47,7 +47,8 @@ class _Rebuilt:
     """The operators so far. No column is dropped, so the hook's expressions find theirs by expression id."""
 
     def __init__(self, start: DataFrame) -> None:
-        self._frame, self._spark = start, start.sparkSession
+        self._frame = start
+        self._spark = start.sparkSession
         jvm: Any = self._spark._jvm
         self._catalyst = jvm.org.apache.spark.sql.catalyst
         self._names = (f"_attempt_{number}" for number in itertools.count())
@@ -74,7 +75,10 @@ class _Rebuilt:
     def join(self, plan: Plan) -> None:
         """The message's side of the condition is evaluated before the join, so that its keys remain hash keys."""
         lookup = plan.right().outputSet()
-        is_wanted, keys, matches, mixed = F.lit(True), list[Column](), [], F.lit(True)
+        is_wanted = F.lit(True)
+        keys = list[Column]()
+        matches = []
+        mixed = F.lit(True)
         for part in _conjuncts(plan.condition().get()) if plan.condition().isDefined() else ():
             if part.references().intersect(lookup).isEmpty():
                 is_wanted &= self._value(part)

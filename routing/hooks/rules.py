@@ -51,8 +51,10 @@ def apply_rules(
     """
     source = F.col(SOURCE)
     itself = F.struct(*(source[name].alias(name) for name in _PUBLISH), _kafka_route(None))
-    spark, current = messages.sparkSession, F.col(_RULE)
-    conditions, attempts = {}, {}
+    spark = messages.sparkSession
+    current = F.col(_RULE)
+    conditions = {}
+    attempts = {}
     for at, (rule, is_applied) in enumerate(zip(rules, applies, strict=True)):
         selected, condition = _parts(messages, rule)
         conditions[f"matches_{at}"] = attempt(spark, condition, ~source["passes_by"] & is_applied)
@@ -140,11 +142,13 @@ def _derived(rule: Rule, output: Column) -> Column:
 
 def _parts(messages: DataFrame, rule: Rule) -> tuple[dict[str, Column], Column]:
     """A rule's selected columns by name, and its condition."""
-    spark, location = messages.sparkSession, rule.sql.location
+    spark = messages.sparkSession
+    location = rule.sql.location
     plan = parse(spark, rule.sql)
     if kind(plan) != "Project":
         raise HooksError(f"{location}: {_FORM}")
-    below, condition = plan.child(), F.lit(True)
+    below = plan.child()
+    condition = F.lit(True)
     if kind(below) == "Filter":
         below, condition = below.child(), column(spark, below.condition())
     if kind(below) != "UnresolvedRelation" or below.name().lower() != "messages":

@@ -95,7 +95,8 @@ def handle_failures(
     A message with an `_error` is dropped or passes unchanged, as the transformation says. One that now has an invalid
     topic or is too large is dropped. With a Kafka topic in `reports_to`, each adds a report, which bypasses all hooks.
     """
-    has_failed, source = F.col(ERROR).isNotNull(), F.col(SOURCE)
+    has_failed = F.col(ERROR).isNotNull()
+    source = F.col(SOURCE)
     marked = messages.withColumn(SOURCE, source.withField("passes_by", source["passes_by"] | has_failed))
     fits = has_room(exact_guard, LARGEST_RECORD_BYTES) if changed else F.lit(True)
     invalid = F.when(~F.col("has_topic"), INVALID_TOPIC).when(~fits, TOO_LARGE)
@@ -158,7 +159,8 @@ def load_function(name: str, location: str) -> Callable[[DataFrame], object]:
 
 def _changed(before: DataFrame, after: DataFrame, location: str) -> frozenset[str]:
     """Validate the output columns and return the names of those that changed."""
-    old, new = attributes(analyzed(before)), attributes(analyzed(after))
+    old = attributes(analyzed(before))
+    new = attributes(analyzed(after))
     types = {field.name: field.dataType.simpleString() for field in after.schema.fields}
     changed = set()
     for name, wanted in WRITABLE.items():

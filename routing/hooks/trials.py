@@ -72,7 +72,9 @@ class HookTrials:
         topics: KafkaTopics,
         configuration: Callable[[], HooksConfiguration],
     ) -> None:
-        self._spark, self._kafka, self._topics = spark, kafka, topics
+        self._spark = spark
+        self._kafka = kafka
+        self._topics = topics
         self._configuration = configuration
         self._requests = ReportLog(kafka, topics.of_hook_trials())
         self._is_prepared = False
@@ -118,8 +120,11 @@ class HookTrials:
 
     def _recent(self, topic: str | None) -> Sample:
         """The latest message of a topic, or the latest of all topics, an equal share from each partition."""
-        offsets, reader, source = Offsets(self._kafka), RangeReader(self._kafka), self._topics.publishes
-        starts, ends = offsets.starts(source), offsets.ends(source)
+        offsets = Offsets(self._kafka)
+        reader = RangeReader(self._kafka)
+        source = self._topics.publishes
+        starts = offsets.starts(source)
+        ends = offsets.ends(source)
         found: list[Message] = []
         for partition, end in ends.items():
             records = reader.records(source, partition, max(starts[partition], end - SEARCHED_RECORDS), end)
@@ -158,7 +163,8 @@ def _transformed(
     transformation: Transformation, before: Sample, rows: list[Row]
 ) -> tuple[HookCounts, Sample]:
     by_position = {(record["partition"], record["offset"]): record for record in before}
-    after, changed = [], 0
+    after = []
+    changed = 0
     for row in rows:
         if not row.topic.startswith(KAFKA_ONLY):
             original = by_position[row.partition, row.offset]
@@ -189,7 +195,8 @@ def _failures(hook: str, rows: Sequence[Row]) -> tuple[int, str | None]:
 
 
 def _newest(records: Iterator[Message], most: int, most_bytes: int) -> deque[Message]:
-    kept, size = deque[Message](), 0
+    kept = deque[Message]()
+    size = 0
     for record in records:
         if (record.key() or b"\0").startswith(_BYPASSING):
             continue

@@ -49,7 +49,8 @@ class MessagesStreamReader(LogStreamReader):
 
     def __init__(self, log: RouteLog, start: LogPosition, schema: StructType, filter: str | None) -> None:
         super().__init__(log, start)
-        self._schema, self._filter = schema, filter
+        self._schema = schema
+        self._filter = filter
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         """The rows of one partition."""
@@ -143,7 +144,8 @@ class MqttMessages(DataSource):
             raise ValueError(
                 "the column payload must be binary or a string: use to_json, or sluicemq.spark.write"
             )
-        qos, retain = self.options.get("qos", "0"), self.options.get("retain", "false").lower()
+        qos = self.options.get("qos", "0")
+        retain = self.options.get("retain", "false").lower()
         if qos not in ("0", "1", "2") or retain not in ("true", "false"):
             raise ValueError(
                 f"the options qos and retain are {qos!r} and {retain!r}: use 0, 1 or 2, and true or false"
@@ -174,7 +176,8 @@ class MqttMessagesReader(DataSourceReader):
     def partitions(self) -> list[InputPartition]:
         """One input partition per Kafka partition."""
         log = RouteLog(self.bootstrap, self.topic)
-        starts, ends = self.start.resolve(log), self.end.resolve(log)
+        starts = self.start.resolve(log)
+        ends = self.end.resolve(log)
         return [LogPart(number, starts[number], ends[number]) for number in starts]
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:

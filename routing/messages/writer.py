@@ -35,7 +35,8 @@ class _InboxWriter:
 
     def write(self, iterator: Iterator[Row]) -> WriterCommitMessage:
         """Publish one task's rows, and wait until Kafka has them."""
-        producer, errors = new_producer(self.kafka, _PRODUCER), list[KafkaError]()
+        producer = new_producer(self.kafka, _PRODUCER)
+        errors = list[KafkaError]()
 
         def delivered(error: KafkaError | None, _record: object) -> None:
             if error is not None:
@@ -57,7 +58,8 @@ class _InboxWriter:
         return WriterCommitMessage()
 
     def _encode(self, row: Mapping[str, Any]) -> tuple[bytes, bytes, h.Headers]:
-        topic, payload = row["topic"] or "", _as_bytes(row["payload"]) or b""
+        topic = row["topic"] or ""
+        payload = _as_bytes(row["payload"]) or b""
         try:
             _check_topic(topic)
             for name, highest in HIGHEST.items():
@@ -99,7 +101,8 @@ def _properties(row: Mapping[str, Any]) -> MessageProperties:
     pairs = [
         (_text(name, "a user property"), _text(value, "a user property")) for name, value in _items(given)
     ]
-    content_type, response_topic = row.get("content_type"), row.get("response_topic")
+    content_type = row.get("content_type")
+    response_topic = row.get("response_topic")
     if response_topic is not None:
         try:
             validate_topic(response_topic)

@@ -128,7 +128,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command. Returns 0, or 1 after printing the error on standard error."""
     command = parse_arguments(arguments)
     logging.getLogger("py4j").setLevel(logging.ERROR)
-    request, source = command.request, KafkaTopics(command.request.source)
+    request = command.request
+    source = KafkaTopics(command.request.source)
     try:
         check_access(
             request.kafka, read=[source.subscriptions, *([] if request.archive else [source.publishes])]
@@ -149,7 +150,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _explain(spark: SparkSession, command: Command) -> None:
-    request, topics = command.request, KafkaTopics(command.request.source)
+    request = command.request
+    topics = KafkaTopics(command.request.source)
     table: ChosenTable = choose_table(
         spark, request.kafka, topics, request.as_of, request.assumptions, request.is_part_enough
     )

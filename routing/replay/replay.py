@@ -52,7 +52,8 @@ class Replay:
         Raises:
             PositionError: A position is malformed or outside the log.
         """
-        first, last = LogPosition.parse(start), LogPosition.parse(end)
+        first = LogPosition.parse(start)
+        last = LogPosition.parse(end)
         if self.archive is not None:
             return read_archive(self.spark, self.archive, first, last)
         kafka = self._connect(self.topics.publishes)

@@ -27,7 +27,8 @@ class LogStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow, ABC):
     """Subclasses `read` a `LogPart`. Spark's offsets map each partition, as text, to the next offset to read."""
 
     def __init__(self, log: RouteLog, start: LogPosition) -> None:
-        self._log, self._start = log, start
+        self._log = log
+        self._start = start
         self._goal: dict[str, int] | None = None
 
     def initialOffset(self) -> dict[str, int]:  # noqa: N802 - Spark's name.

@@ -150,7 +150,9 @@ class RoutePartition:
             ) from None
 
     def _read_tail(self, source: Source, known: Snapshot, end: int) -> Snapshot:
-        state, changed, unreadable = known.state, 0, 0
+        state = known.state
+        changed = 0
+        unreadable = 0
         news = set(known.news)
         pending = CHANGES_SCHEMA.empty_table()
         for latest in self._log_of_routes().tail(self.partition, known.offset, end):
@@ -158,12 +160,15 @@ class RoutePartition:
             news |= topics_of(changes, self.topics)
             pending = supersede(pending, changes)
             if pending.num_rows >= MERGE_ROWS:
-                state, pending = merge(state, pending), CHANGES_SCHEMA.empty_table()
-            changed, unreadable = changed + changes.num_rows, unreadable + bad
+                state = merge(state, pending)
+                pending = CHANGES_SCHEMA.empty_table()
+            changed = changed + changes.num_rows
+            unreadable = unreadable + bad
         state = merge(state, pending)
         if unreadable:
             _log.warning("%s: skipped %d unreadable records", source.topic, unreadable)
-        shapes, leads_to = distinct_values(state, "shape"), topics_of(state, self.topics)
+        shapes = distinct_values(state, "shape")
+        leads_to = topics_of(state, self.topics)
         now = Snapshot(state, end, frozenset(shapes), frozenset(leads_to), frozenset(news & leads_to))
         # At a million rows, rereading a short tail is cheaper than writing a snapshot.
         due = changed > state.num_rows // 50 or time.time() - known.saved_at > REWRITE_SECONDS

@@ -126,13 +126,18 @@ class PastPartition:
 
     def _evidence(self, low: int) -> Evidence:
         seen: set[int] = set()
-        records, following, has_gap, has_pair = 0, 0, False, False
+        records = 0
+        following = 0
+        has_gap = False
+        has_pair = False
         for message in self._log.records(self.partition, low, self.end):
-            key, offset = hash(message.key()), message.offset() or 0
+            key = hash(message.key())
+            offset = message.offset() or 0
             has_gap |= offset != following
             has_pair |= key in seen
             seen.add(key)
-            records, following = records + 1, offset + 1
+            records = records + 1
+            following = offset + 1
         return Evidence(records, has_gap or following != self.end, has_pair)
 
     def _is_within_lag(self, end: int) -> bool:

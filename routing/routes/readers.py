@@ -68,7 +68,8 @@ class ChangesReader(DataSourceReader):
     def partitions(self) -> list[InputPartition]:
         """One input partition per Kafka partition."""
         log = RouteLog(self.bootstrap, self.topics.subscriptions)
-        starts, ends = self.start.resolve(log), self.end.resolve(log)
+        starts = self.start.resolve(log)
+        ends = self.end.resolve(log)
         return [LogPart(number, starts[number], ends[number]) for number in starts]
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
@@ -81,7 +82,9 @@ class ChangesStreamReader(LogStreamReader):
 
     def __init__(self, bootstrap: Kafka, topics: KafkaTopics, schema: StructType, start: LogPosition) -> None:
         super().__init__(RouteLog(bootstrap, topics.subscriptions), start)
-        self._bootstrap, self._topics, self._schema = bootstrap, topics, schema
+        self._bootstrap = bootstrap
+        self._topics = topics
+        self._schema = schema
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         """The rows of one partition."""

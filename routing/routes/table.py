@@ -74,7 +74,8 @@ def merge(state: pa.Table, changes: pa.Table) -> pa.Table:
 
 def _kept(rows: pa.Table, mask: pa.ChunkedArray) -> pa.Table:
     """Like `filter`, but without copying blocks that are kept whole, which may be memory-mapped."""
-    kept, start = [], 0
+    kept = []
+    start = 0
     for batch in rows.to_batches(BLOCK_ROWS):
         wanted = mask.slice(start, batch.num_rows)
         start += batch.num_rows

@@ -39,7 +39,8 @@ def change_rows(log: RouteLog, partition: int, start: int, end: int) -> Iterator
     A malformed value counts as an unsubscribe, as in the table. Records with a malformed key are skipped.
     """
     for message in log.records(partition, start, end):
-        key, value = message.key(), message.value()
+        key = message.key()
+        value = message.value()
         try:
             client_id, subscribed = decode_key(key)
         except RecordError:

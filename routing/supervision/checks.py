@@ -82,7 +82,8 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         )
 
     def broadcast() -> Failure | None:
-        routes, most = supervisor.stats.routes, supervisor.stats.most_routes
+        routes = supervisor.stats.routes
+        most = supervisor.stats.most_routes
         if most is None or routes < most // 2:
             return None
         return Failure(
@@ -94,7 +95,8 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         return Failure(shortage) if (shortage := supervisor.stats.slot_shortage) else None
 
     def position() -> Failure | None:
-        stats, starts = supervisor.stats, supervisor.plan.generation.starts or {}
+        stats = supervisor.stats
+        starts = supervisor.plan.generation.starts or {}
         place = stats.history.describe_position(supervisor.topics.publishes, starts)
         return Failure(place) if place and stats.state != STANDBY else None
 

@@ -32,10 +32,13 @@ class DiskForecast:
         weight = min(seconds / min(now - self._began_at, _AVERAGE_SECONDS), 1.0)
         rates = {}
         for partition, size in folder.sizes.items():
-            rate, grown = self._rates.get(partition, 0.0), size - self._folder.sizes.get(partition, size)
+            rate = self._rates.get(partition, 0.0)
+            grown = size - self._folder.sizes.get(partition, size)
             # A deletion hides what was written meanwhile.
             rates[partition] = rate if grown < 0 else rate + weight * (grown / seconds - rate)
-        self._folder, self._sampled_at, self._rates = folder, now, rates
+        self._folder = folder
+        self._sampled_at = now
+        self._rates = rates
 
     def fastest(self, count: int) -> set[str]:
         """The topics of the partitions that grow most."""
@@ -43,11 +46,13 @@ class DiskForecast:
 
     def state(self, settings: Settings, default: Mapping[str, str]) -> DiskState:
         """The forecast; `default` is for the topics that `settings` lacks."""
-        folder, topics = self._folder, Counter[str]()
+        folder = self._folder
+        topics = Counter[str]()
         growing = []
         for partition, size in folder.sizes.items():
             topics[partition[0]] += size
-            config, rate = settings.get(partition[0], default), self._rates.get(partition, 0.0)
+            config = settings.get(partition[0], default)
+            rate = self._rates.get(partition, 0.0)
             if rate and config.get("cleanup.policy") != "compact":
                 growing.append((max(_most_bytes(config, rate) - size, 0.0) / rate, rate))
         return DiskState(

@@ -61,7 +61,8 @@ class DiskWatch(Collector):
             yield GaugeMetricFamily(f"{PREFIX}kafka_disk_{name}", f"Kafka's fullest disk. {help}", value)
 
     def _sample(self, inspector: Inspector) -> Iterator[DiskState]:
-        prefix, publishes = f"{self._topics.prefix}.", self._topics.publishes
+        prefix = f"{self._topics.prefix}."
+        publishes = self._topics.publishes
         for folder in inspector.log_directories():
             own = replace(
                 folder, sizes={at: size for at, size in folder.sizes.items() if at[0].startswith(prefix)}

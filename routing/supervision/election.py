@@ -48,7 +48,8 @@ class Election:
         self._incarnation = uuid.uuid4().hex
         self._term = None if is_contested else 0
         self._peers: dict[str, _Peer] = {}
-        self._ticks, self._steady_ticks = 0, STEADY_TICKS
+        self._ticks = 0
+        self._steady_ticks = STEADY_TICKS
         self._bursts = self._contest_ticks = self._cautious_until = 0
         self._timeout_ticks = SILENT_TICKS
         self._is_unfit = False

@@ -43,7 +43,9 @@ class HooksFile:
         self, file: Path, validate: Callable[[HooksConfiguration], None], failures: FailureLog | None = None
     ) -> None:
         """Load the file. `validate` raises `HooksError` for a configuration that cannot run, and so does this."""
-        self._file, self._validate, self.failures = file, validate, failures
+        self._file = file
+        self._validate = validate
+        self.failures = failures
         self._hooks = Hooks(read_configuration(file))
         validate(self._hooks.configuration)
         self._warn_if_empty(self._hooks.configuration)
@@ -68,7 +70,8 @@ class HooksFile:
         """Whether a valid edit waits. If so, stop the query before calling `for_plan`. Cheap enough for a loop."""
         if self._accepted is None and time.monotonic() >= self._poll_at:
             self._poll_at = time.monotonic() + POLL_SECONDS
-            previous, self._seen = self._seen, self._read()
+            previous = self._seen
+            self._seen = self._read()
             if self._seen == self._hooks.configuration:
                 self.error = None
             elif self._seen != previous:
@@ -85,14 +88,17 @@ class HooksFile:
     def follow(self) -> None:
         """Like `poll`, on a standby: it routes nothing, so an edit applies at once."""
         self.poll()
-        self._hooks, self._accepted = Hooks(self._accepted or self._hooks.configuration), None
+        self._hooks = Hooks(self._accepted or self._hooks.configuration)
+        self._accepted = None
 
     def for_plan(self, plan: QueryPlan) -> Hooks:
         """The hooks of a query that is about to start."""
-        hooks, generation = self._hooks, plan.generation
+        hooks = self._hooks
+        generation = plan.generation
         if self._accepted is not None:
             replaced = (*hooks.replaced, ReplacedHooks(hooks.configuration, plan.source_ends or {}))
-            hooks, self._accepted = Hooks(self._accepted, tuple(filter(self._still_loads, replaced))), None
+            hooks = Hooks(self._accepted, tuple(filter(self._still_loads, replaced)))
+            self._accepted = None
         starts = [generation.starts or {}, *generation.paused.values()]
         needed = tuple(earlier for earlier in hooks.replaced if any(map(earlier.applies_from, starts)))
         self._hooks = replace(hooks, replaced=needed)

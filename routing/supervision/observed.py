@@ -73,7 +73,8 @@ def observed(
     }
     state = describe(supervisor, trigger, Health.of(checks), router_id, lambda: disks.state)
     reporter = router_reporter(supervisor, state)
-    registry, drops = supervisor.metrics.registry, supervisor.metrics.drops
+    registry = supervisor.metrics.registry
+    drops = supervisor.metrics.drops
     registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))
     registry.register(disks)
     ready = readiness_checks(supervisor, watchdog)

@@ -272,7 +272,8 @@ class Planner:
 
     def _plan(self, previous: QueryPlan, reached: Generation) -> QueryPlan:
         # Before the survey, or a fence could be skipped.
-        starts, ends = self._source.starts(), self._source_ends()
+        starts = self._source.starts()
+        ends = self._source_ends()
         survey = self._survey()
         self._metrics.surveyed(survey)
         self._surveyed_records = sum(survey.versions.values())

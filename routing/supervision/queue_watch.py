@@ -41,7 +41,8 @@ class QueueWatch:
                 if not name.startswith(self._topics.downlink_prefix)
                 for number in range(count)
             ]
-            before, self._ends = self._ends, self._offsets.ends_of(partitions)
+            before = self._ends
+            self._ends = self._offsets.ends_of(partitions)
             return any(
                 self._has_routed(*queue, before.get(queue, end), end) for queue, end in self._ends.items()
             )

@@ -44,9 +44,11 @@ class Requirements:
             partitions = self._partitions = self._partitions or self.count_partitions()
         except RouteTableError:
             return None
-        slots, needed = self.jvm.task_slots(), self.queries * partitions
+        slots = self.jvm.task_slots()
+        needed = self.queries * partitions
         if slots >= needed:
-            self._short_since, self._logged = math.inf, None
+            self._short_since = math.inf
+            self._logged = None
             return None
         advised = needed + 4  # for the readers of the route table
         remedy = (

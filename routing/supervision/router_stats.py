@@ -98,7 +98,8 @@ class RouterStats:
             self.postponed_rollovers += 1
         else:
             self.rollovers += 1
-            self.failed_rollovers, self.is_out_of_memory = 0, False
+            self.failed_rollovers = 0
+            self.is_out_of_memory = False
             self.last_rollover_ms = round(1000 * (time.monotonic() - self._rollover_began_at))
             self.routed = routed
         self.enter(RUNNING)

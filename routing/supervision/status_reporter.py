@@ -33,7 +33,8 @@ def router_reporter(supervisor: Supervisor, state: Callable[[], RouterState]) ->
         own = state()
         supervisor.stats.history.load(supervisor.kafka, topic, lambda report: _precedes(report, own))
 
-    writer, topic = driver_writer(supervisor.kafka), supervisor.topics.states
+    writer = driver_writer(supervisor.kafka)
+    topic = supervisor.topics.states
     return StateReporter(
         "the router", topic, lambda: writer.producer, records, supervisor.stats.changed, load_history
     )
@@ -63,13 +64,17 @@ def describe(
     disk: Callable[[], DiskState | None] = lambda: None,
 ) -> Callable[[], RouterState]:
     """Return a function that gives the current state. The id defaults to the host name and process id."""
-    incarnation, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), installed_version()
+    incarnation = uuid.uuid4().hex
+    started_at_ms = epoch_ms()
+    installed = installed_version()
     name = router_id or f"{socket.gethostname()}-{os.getpid()}"
     removable = supervisor.topics.downlink_prefix, supervisor.topics.application_share_prefix
     drops = Growth()
 
     def state() -> RouterState:
-        plan, stats, dropped = supervisor.plan, supervisor.stats, supervisor.metrics.drops.totals()
+        plan = supervisor.plan
+        stats = supervisor.stats
+        dropped = supervisor.metrics.drops.totals()
         routed = plan.generation.offsets if not stats.routed else stats.routed
         return RouterState(
             at_ms=epoch_ms(),

@@ -196,7 +196,8 @@ class Supervisor:
             return is_done
         finally:
             self.election.is_caught_up = False
-            query, self.query = self.query, None
+            query = self.query
+            self.query = None
             with contextlib.suppress(RouteTableError):
                 self._planner.save(self.plan)
             _discard(query, self.plan)
@@ -234,7 +235,8 @@ class Supervisor:
     def _watch(self) -> bool:
         query = self.query = self._start(self.prepare(self.plan), self.plan)
         interval = self.rollover_seconds or SHAPES_SECONDS
-        due_at, retry_at = time.monotonic() + interval, 0.0
+        due_at = time.monotonic() + interval
+        retry_at = 0.0
         postponed_since = math.inf
         while not query.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
             if self.role.is_over:
@@ -335,7 +337,8 @@ class Supervisor:
             self.role.warmed_up()
 
     def _save_progress(self, query: StreamingQuery) -> None:
-        began_at, proven = time.monotonic(), None
+        began_at = time.monotonic()
+        proven = None
         is_useful = self.election.has_successor and self.election.is_caught_up
         with contextlib.suppress(RouteTableError):  # the stored position stays valid
             if self.rollover_seconds and is_useful and began_at >= self._proof_at:
@@ -405,7 +408,8 @@ class Supervisor:
 
     def _hand_over(self, query: StreamingQuery, plan: QueryPlan, is_urgent: bool) -> StreamingQuery:
         """Run a successor beside `query`, then stop `query`."""
-        prepared, previous = self.prepare(plan), self.plan
+        prepared = self.prepare(plan)
+        previous = self.plan
 
         def skip_routed() -> None:
             if prepared.skip_to is None:
@@ -437,7 +441,8 @@ class Supervisor:
         return successor
 
     def _barrier(self, plan: QueryPlan, cancelled: Callable[[], bool]) -> DrainBarrier:
-        self._drain_barrier.skipped, self._drain_barrier.cancelled = plan.skipped, cancelled
+        self._drain_barrier.skipped = plan.skipped
+        self._drain_barrier.cancelled = cancelled
         return self._drain_barrier
 
     def _is_interrupted(self, query: StreamingQuery) -> bool:
@@ -465,7 +470,8 @@ class Supervisor:
 
     def _await_kafka(self, old_checkpoint: str | None = None) -> None:
         """Wait until every partition that the router reads has a leader."""
-        back_off, check_at = Backoff(BACK_OFF_SECONDS, 2 * BACK_OFF_SECONDS), 0.0
+        back_off = Backoff(BACK_OFF_SECONDS, 2 * BACK_OFF_SECONDS)
+        check_at = 0.0
         while not self._stopping.is_set():
             try:
                 self._planner.prepare(old_checkpoint)

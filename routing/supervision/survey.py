@@ -42,7 +42,8 @@ def survey_table(bootstrap: Kafka, topics: KafkaTopics, snapshot_dir: Path) -> S
     count = RouteLog(bootstrap, topics.subscriptions).partitions()
     shapes: set[str] = set()
     leads_to: set[str] = set()
-    routes, versions = 0, dict[int, int]()
+    routes = 0
+    versions = dict[int, int]()
     for number in range(count):
         found = RoutePartition(bootstrap, topics, number, snapshot_dir).read()
         shapes |= found.shapes

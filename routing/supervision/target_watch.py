@@ -41,7 +41,8 @@ class TargetWatch:
         Raises:
             RouteTableError: Kafka does not answer, or the source itself is unavailable.
         """
-        since, self._unavailable_since = self._unavailable_since, {}
+        since = self._unavailable_since
+        self._unavailable_since = {}
         # Before the listing, so that no message falls in between.
         ends = self._source.ends() if suspects else {}
         try:

@@ -52,7 +52,8 @@ def _columns(shapes: frozenset[Shape]) -> _Columns:
     found = F.concat(F.array_remove(F.array(*map(_candidate, keys)), _candidate(F.lit(None))), hits)
     if generic:
         # Their keys are made after the generator, because an array would hold the topic once for each shape.
-        nothing, shape = F.lit(None), F.col("shape")
+        nothing = F.lit(None)
+        shape = F.col("shape")
         rows = F.concat(
             F.transform("found", lambda route: F.struct(route.alias("route"), nothing.alias("shape"))),
             F.transform(
@@ -60,14 +61,17 @@ def _columns(shapes: frozenset[Shape]) -> _Columns:
                 lambda shape: F.struct(nothing.alias("route"), shape.alias("shape")),
             ),
         )
-        generator, kind, node = F.inline(rows), F.col("route.kind"), F.col("route.node")
+        generator = F.inline(rows)
+        kind = F.col("route.kind")
+        node = F.col("route.node")
         filter = F.when(shape.isNull(), F.col("route.filter")).otherwise(generic_candidate(levels, shape))
     else:
         # The lambda only keeps the generator out of generated code, and is never evaluated.
         rows = F.when(F.size("found") > 0, F.col("found")).otherwise(
             F.filter("found", lambda route: route.isNull())
         )
-        generator, kind = F.inline(rows).alias("filter", "hit_kind", "node"), F.col("hit_kind")
+        generator = F.inline(rows).alias("filter", "hit_kind", "node")
+        kind = F.col("hit_kind")
     unpacked = {"filter": filter, "route_key": F.when(node.isNull(), filter), "hit_kind": kind, "node": node}
     return _Columns(
         F.split(topic, "/"), found, generator, [column.alias(name) for name, column in unpacked.items()]

@@ -46,7 +46,8 @@ def read_publishes(
 
 @built_once
 def _columns() -> tuple[list[Column], Column, list[Column]]:
-    topic, headers = F.col("key").cast("string"), F.col("headers")
+    topic = F.col("key").cast("string")
+    headers = F.col("headers")
     position = F.col("partition"), F.col("offset")
     value = F.coalesce(F.col("value"), F.lit(b""))
     filled = [F.col("key"), value.alias("value"), known_headers(headers).alias("headers"), *position]

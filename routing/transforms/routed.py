@@ -109,10 +109,12 @@ def _address(topics: KafkaTopics, has_rules: bool, has_kafka_topics: bool) -> _A
     is_possible = (
         F.when(is_device, is_client).when(is_share, is_group).when(is_app_share, is_target).otherwise(is_node)
     )
-    way, key = F.when(is_device, topics.persisted), F.when(is_device, F.col("node"))
+    way = F.when(is_device, topics.persisted)
+    key = F.when(is_device, F.col("node"))
     if has_kafka_topics:
         is_possible = is_kafka | is_possible
-        way, key = way.when(is_kafka, F.col("node")), key.when(is_kafka, name)
+        way = way.when(is_kafka, F.col("node"))
+        key = key.when(is_kafka, name)
     destination = (
         way.when(F.col("kind") == APP, F.concat(F.lit(topics.application_prefix), F.col("node")))
         .when(is_app_share, F.concat(F.lit(topics.application_share_prefix), F.col("node")))

@@ -73,7 +73,8 @@ class Commits:
         self._folder = folder
         self._clock = clock
         self._logged: set[str] = set()  # deleted files stay listed until a commit forgets them
-        self._newest_ms, self._newest_seen_at = 0, time.monotonic()
+        self._newest_ms = 0
+        self._newest_seen_at = time.monotonic()
 
     def latest(self) -> Snapshot:
         """The newest commit; an empty archive where there is none."""
@@ -172,7 +173,8 @@ class Commits:
     def _file_system_ms(self, listed: Sequence[FoundFile]) -> int:
         """A time that the file system's clock has reached: that of the newest file, plus how long it has been known."""
         if (newest_ms := max((found.modified_ms for found in listed), default=0)) != self._newest_ms:
-            self._newest_ms, self._newest_seen_at = newest_ms, time.monotonic()
+            self._newest_ms = newest_ms
+            self._newest_seen_at = time.monotonic()
         return newest_ms + int((time.monotonic() - self._newest_seen_at) * 1_000)
 
     def _numbers(self) -> list[int]:

@@ -32,7 +32,9 @@ class Integration:
     def __init__(
         self, name: str, table: ToKafka | FromKafka, context: Context, stopping: threading.Event
     ) -> None:
-        self._table, self._context, self._stopping = table, context, stopping
+        self._table = table
+        self._context = context
+        self._stopping = stopping
         self.stats = IntegrationStats(name, table.kind, table.topic)
         self.has_begun = threading.Event()
         """Set when its start position is stored, or its first attempt has failed."""
@@ -68,7 +70,8 @@ class Integration:
                     self.stats.backlog = None
 
     def _attempt(self, spark: SparkSession) -> None:
-        table, context = self._table, self._context
+        table = self._table
+        context = self._context
         # The position comes first, so that it stays where it is while anything else fails.
         read = self._source.name if self._source else table.topic
         position = self._position = self._position or PositionFile(

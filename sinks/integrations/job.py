@@ -134,7 +134,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> None:
-    context, worker, stopping = settings.context, settings.worker, threading.Event()
+    context = settings.context
+    worker = settings.worker
+    stopping = threading.Event()
     integrations = [Integration(name, table, context, stopping) for name, table in tables.items()]
     stats = [integration.stats for integration in integrations]
     registry = process_registry("integrations", worker=worker)
@@ -153,10 +155,8 @@ def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> Non
         spark = stack.enter_context(job_session(_NAME, SPARK_SETTINGS, slots))
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_: stopping.set())
-        checks, live = (
-            {statistics.name: statistics.check for statistics in stats},
-            {"spark": CachedCheck(lambda: check_spark(spark))},
-        )
+        checks = {statistics.name: statistics.check for statistics in stats}
+        live = {"spark": CachedCheck(lambda: check_spark(spark))}
         stack.enter_context(serving(registry, settings.telemetry.listen, checks, live))
         _run(spark, integrations, stopping)
         for statistics in stats:  # after a crash they become unresponsive instead

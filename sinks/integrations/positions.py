@@ -45,7 +45,9 @@ class PositionFile:
 
     def __init__(self, folder: Path, topic: str, start: str, stats: IntegrationStats) -> None:
         """Read the file, or else store the present time. Raises `SinkError` or `OSError`."""
-        self._file, self._start, self._stats = folder / f"{stats.name}.json", start, stats
+        self._file = folder / f"{stats.name}.json"
+        self._start = start
+        self._stats = stats
         try:
             stored = msgspec.json.decode(self._file.read_bytes(), type=Position)
         except FileNotFoundError:
@@ -80,8 +82,12 @@ class PositionFile:
 
     def resume(self, source: IntegrationTopic) -> Position:
         """Store and return offsets that the source has now, and report what it has lost. Raises `KafkaIOError`."""
-        stored, is_new, self._is_new = self.current, self._is_new, False
-        starts, ends, topic_id = source.starts(), source.ends(), source.id()
+        stored = self.current
+        is_new = self._is_new
+        self._is_new = False
+        starts = source.starts()
+        ends = source.ends()
+        topic_id = source.id()
         if not stored.offsets:
             # Producers choose their timestamps, so the time is only the second choice.
             offsets = starts if self._start != LATEST else ends if is_new else source.at_time(stored.at_ms)

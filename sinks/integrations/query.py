@@ -69,8 +69,11 @@ class Query:
         stats: IntegrationStats,
     ) -> None:
         """Check the topics that it writes, and look up their limits. Raises `KafkaIOError`."""
-        self._context, self._table, self._target = context, table, target
-        self._position, self._stats = position, stats
+        self._context = context
+        self._table = table
+        self._target = target
+        self._position = position
+        self._stats = stats
         self._diverted = IntegrationTopic(context.kafka, context.topics.of_diverted().name)
         create_topics(context.kafka, [context.topics.of_diverted()])
         target.check(is_written=True)
@@ -91,7 +94,9 @@ class Query:
     @contextmanager
     def running(self, spark: SparkSession, source: IntegrationTopic) -> Iterator[StreamingQuery]:
         """Run it while the block does."""
-        table, name, offsets = self._table, self._stats.name, self._position.current.offsets
+        table = self._table
+        name = self._stats.name
+        offsets = self._position.current.offsets
         records = stream_log(spark, source.kafka, source.name, offsets, table.batch_size, _FETCH_BYTES)
         if isinstance(table, ToKafka):
             rows = encode_for_kafka(records, name, table, self._limits)
@@ -135,7 +140,8 @@ class Query:
                 raise
 
     def _deliver(self, rows: DataFrame) -> None:
-        counts, is_valid = Observation(), F.col(PROBLEM).isNull()
+        counts = Observation()
+        is_valid = F.col(PROBLEM).isNull()
         counted = rows.observe(counts, F.count_if(is_valid), F.count(PROBLEM), F.max(PROBLEM))
         self._write(counted.where(is_valid).select(*RECORD), self._target, self._limits.delivered)
         forwarded, diverted, reason = counts.get.values()

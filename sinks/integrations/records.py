@@ -40,7 +40,8 @@ class Limits(NamedTuple):
 
 def encode_for_kafka(records: DataFrame, name: str, table: ToKafka, limits: Limits) -> DataFrame:
     """Records of `tbmq.msg.all` → those of the user's topic, one for each matching message."""
-    filter, topic = NamedFilter(table.filter.filter, table.filter.names), F.col("topic")
+    filter = NamedFilter(table.filter.filter, table.filter.names)
+    topic = F.col("topic")
 
     def value_of(field: str) -> Column:
         if field in filter.names:

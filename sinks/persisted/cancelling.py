@@ -104,7 +104,8 @@ def _deduplicate(messages: Messages, before: Repeats) -> tuple[Flags, Flags]:
     It has to see those at a source's highest offset so far, which only it can judge, and at the new one, which are its
     next state.
     """
-    sources, offsets = messages.source_partitions, messages.source_offsets
+    sources = messages.source_partitions
+    offsets = messages.source_offsets
     is_repeat, is_needed = np.zeros((2, len(sources)), np.bool_)
     order = np.lexsort((messages.groups, messages.clients, offsets, sources))  # stable: the first stays first
     identities = np.stack((sources, offsets, messages.clients, messages.groups))[:, order]
@@ -114,7 +115,8 @@ def _deduplicate(messages: Messages, before: Repeats) -> tuple[Flags, Flags]:
         if is_copy(source := int(sources[at[0]])):
             is_repeat[at] = False
             continue
-        stored, own = before.highest.get(source, -1), offsets[at]
+        stored = before.highest.get(source, -1)
+        own = offsets[at]
         highest = np.maximum(np.maximum.accumulate(own), stored)
         is_repeat[at] |= own < highest
         is_needed[at] = (own == highest) & ((own == stored) | (own == highest[-1]))

@@ -91,7 +91,8 @@ def is_event(rows: pa.RecordBatch) -> Flags:
 
 
 def _messages(rows: pa.RecordBatch, clients: Numbers, has_client: Flags) -> Messages:
-    headers, count = rows.column("headers"), len(ROUTED_HEADERS)
+    headers = rows.column("headers")
+    count = len(ROUTED_HEADERS)
     at = np.flatnonzero(has_client & _flags(pc.greater_equal(pc.list_value_length(headers), count)))
     ends = headers.offsets.to_numpy()[at + 1]
     last = [headers.values.take(ends - count + index) for index in range(count)]
@@ -102,7 +103,9 @@ def _messages(rows: pa.RecordBatch, clients: Numbers, has_client: Flags) -> Mess
         pc.match_substring_regex(ids, _ID),
         pc.match_substring_regex(filters, _NAME),
     )
-    at, ids, filters = at[is_message], ids.filter(is_message), filters.filter(is_message)
+    at = at[is_message]
+    ids = ids.filter(is_message)
+    filters = filters.filter(is_message)
     groups = pc.if_else(pc.starts_with(filters, SHARE_PREFIX), filters, "").dictionary_encode().indices
     sources = _numbers(pc.split_pattern(ids, ":").flatten())
     return Messages(at, clients[at], _numbers(groups), sources[::2], sources[1::2])
@@ -111,7 +114,8 @@ def _messages(rows: pa.RecordBatch, clients: Numbers, has_client: Flags) -> Mess
 def _mentions(rows: pa.RecordBatch, keys: _Keys) -> Mentions:
     headers = rows.column("headers")
     at = np.flatnonzero(is_event(rows))
-    header, values = headers.values.take(headers.offsets.to_numpy()[at]), rows.column("value").take(at)
+    header = headers.values.take(headers.offsets.to_numpy()[at])
+    values = rows.column("value").take(at)
     is_acked = _flags(pc.equal(header.field("value"), EventKind.ACKED.encode()))
     is_received = _flags(pc.equal(header.field("value"), EventKind.RECEIVED.encode()))
     has_offsets = np.where(
@@ -124,7 +128,8 @@ def _mentions(rows: pa.RecordBatch, keys: _Keys) -> Mentions:
     offsets = pc.split_pattern(arrays.flatten(), ",")
     of_array = _numbers(pc.list_parent_indices(offsets))
     of_record = _numbers(pc.list_parent_indices(arrays))[of_array]
-    events, slots = np.flatnonzero(is_valid)[of_record], of_array - _numbers(arrays.offsets)[of_record]
+    events = np.flatnonzero(is_valid)[of_record]
+    slots = of_array - _numbers(arrays.offsets)[of_record]
     clients = keys.clients[keys.firsts[at[events]] + slots]
     return Mentions(at[events], slots, clients, _numbers(offsets.flatten()), is_acked[events])
 

@@ -79,7 +79,8 @@ class PersistedDestination(Destination):
     def writer(
         self, positions: Mapping[int, int | None], progress: Progress, stopping: threading.Event
     ) -> BatchWriter:
-        known, self._progress = dict(positions), progress
+        known = dict(positions)
+        self._progress = progress
         writer = BatchWriter(lambda: self._store.partition_position(0), self._work, known, progress, stopping)
         if self._kafka is not None:
             writer.drain = functools.partial(self._drain, self._kafka, known, stopping)

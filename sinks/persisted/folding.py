@@ -72,9 +72,11 @@ def _fold(partition: int, batches: Iterator[pa.RecordBatch], task: FoldTask) -> 
 
     Store errors are returned, not raised: on an exception, Spark would retry immediately or fail the job.
     """
-    known, counters = task.known.get(partition), Counters()
+    known = task.known.get(partition)
+    counters = Counters()
     folding: _Folding | None = None
-    trouble, reason = None, None
+    trouble = None
+    reason = None
     try:
         folding = _Folding(_opened(task.store), partition, counters, task)
         if is_behind(folding.next_offset, known):
@@ -85,11 +87,14 @@ def _fold(partition: int, batches: Iterator[pa.RecordBatch], task: FoldTask) -> 
         elif not folding.run(batches):
             trouble = WriteFailure.TOO_EARLY
     except StoreFullError as error:
-        trouble, reason = WriteFailure.STORE_FULL, str(error)
+        trouble = WriteFailure.STORE_FULL
+        reason = str(error)
     except StoreUnavailableError as error:
-        trouble, reason = WriteFailure.STORE_UNAVAILABLE, str(error)
+        trouble = WriteFailure.STORE_UNAVAILABLE
+        reason = str(error)
     except StalePositionError as error:
-        trouble, reason = WriteFailure.STALE, str(error)
+        trouble = WriteFailure.STALE
+        reason = str(error)
     drops = tuple(folding.drops.take()) if folding else ()
     return Outcome(partition, folding.next_offset if folding else known, counters, trouble, reason, drops)
 
@@ -136,7 +141,8 @@ class _Folding:
         return is_written
 
     def _step(self, rows: pa.RecordBatch, ahead: LookAhead) -> None:
-        fold, counters = self._fold, self._unwritten
+        fold = self._fold
+        counters = self._unwritten
         remainder = cancel_acknowledged(rows, fold)
         counters.records += len(rows)
         counters.messages += remainder.cancelled
@@ -171,7 +177,9 @@ class _Folding:
             >= CHUNK_CHANGES
         ):
             return True
-        size, lists, smallest = 0, set(), self._smallest_body or sys.maxsize
+        size = 0
+        lists = set()
+        smallest = self._smallest_body or sys.maxsize
         for message in self._added():
             own = message.memory_bytes - MESSAGE_BYTES
             size += min(own, 2 * smallest) if message.offset in lists else own  # the rest is in bodies
@@ -191,7 +199,9 @@ class _Folding:
         self._counters.add(self._unwritten)
         self._unwritten = Counters()
         batch = fold.batch(self._smallest_body)
-        counters, expired, discarded = self._counters, self._store.expired, self._store.discarded
+        counters = self._counters
+        expired = self._store.expired
+        discarded = self._store.discarded
         with self._counting_operations():
             counters.dropped += self._store.write(self._partition, batch)
         self.next_offset = batch.position.next_offset
@@ -209,7 +219,8 @@ class _Folding:
 
     def _omit_if_finished(self, client_id: str, offset: int) -> None:
         """Called after the fold has taken a message, because deduplication must see every one."""
-        later, changes = self._finished.get(client_id), self._fold.clients.get(client_id)
+        later = self._finished.get(client_id)
+        changes = self._fold.clients.get(client_id)
         if later and changes and (offset in later.deleted or offset < (later.cleared or 0)):
             changes.added.pop(offset, None)
 

@@ -159,7 +159,8 @@ def _by_partition(offsets: Mapping[str, int]) -> dict[int, int]:
 
 def _in_hours(start: LogPosition, end: LogPosition) -> Column:
     """A condition on the partition columns alone, so that Spark skips the other hours' files."""
-    date, hour = F.col("date").cast("date"), F.col("hour").cast("int")
+    date = F.col("date").cast("date")
+    hour = F.col("hour").cast("int")
     found = F.lit(True)
     if (at := record_time(start.at_ms)) is not None:
         found &= (date > at.date()) | ((date == at.date()) & (hour >= at.hour))

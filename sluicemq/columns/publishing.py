@@ -26,7 +26,8 @@ def encode_messages(
     messages: DataFrame, qos: int, retain: bool, max_bytes: int, order_by: Sequence[str | Column] = ()
 ) -> DataFrame:
     """`check_messages` without `problem`: an invalid row fails its task with an error that shows its topic."""
-    rows, problem = check_messages(messages, qos, retain, max_bytes, order_by), F.col(PROBLEM)
+    rows = check_messages(messages, qos, retain, max_bytes, order_by)
+    problem = F.col(PROBLEM)
     # As JSON, so that control characters are escaped.
     shown = F.regexp_replace(F.to_json(F.array(F.substring("key", 1, _SHOWN_CHARACTERS))), "\\A.|.\\z", "")
     error = F.raise_error(F.concat(F.lit(REJECTION), shown, F.lit(": "), problem))
@@ -76,7 +77,8 @@ def check_messages(
 
 def _typed(messages: DataFrame, fields: Mapping[str, T.StructField]) -> dict[str, Column]:
     columns = {name: messages[field.name] for name, field in fields.items()}
-    payload, kind = columns["payload"], fields["payload"].dataType
+    payload = columns["payload"]
+    kind = fields["payload"].dataType
     if isinstance(kind, T.StructType | T.MapType | T.ArrayType) or kind.typeName() == "variant":
         payload = F.to_json(payload)
     elif isinstance(kind, T.DoubleType | T.FloatType):

@@ -128,7 +128,8 @@ def parse_mount_point(text: str) -> str:
 
 def validate_mount_point(name: str) -> None:
     """Raise `TopicError` with the reason why a name cannot be a mount point."""
-    shown, levels = f"the mount point {name[:80]!r}", name.split("/")
+    shown = f"the mount point {name[:80]!r}"
+    levels = name.split("/")
     if "+" in name or "#" in name:
         raise TopicError(f"{shown} has a wildcard: write it without + and #")
     if any(level.startswith("$") for level in levels):

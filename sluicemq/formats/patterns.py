@@ -23,12 +23,14 @@ class TopicPattern:
     @classmethod
     def parse(cls, text: str) -> Self:
         """Parse a filter; raises `TopicError`. `+name` is invalid in MQTT, so it cannot be a literal level."""
-        levels, names = text.split("/"), dict[str, int]()
+        levels = text.split("/")
+        names = dict[str, int]()
         for number, level in enumerate(levels):
             if level[:1] in ("+", "#") and (name := level[1:]).isidentifier():
                 if name in names:
                     raise TopicError(f"filter {text!r} uses the name {name} twice")
-                levels[number], names[name] = level[0], number
+                levels[number] = level[0]
+                names[name] = number
         validate_filter(filter := "/".join(levels))
         if parse_share(filter) or is_exclusive(filter):
             raise TopicError(f"filter {text!r}: remove its prefix, which applies only to MQTT clients")

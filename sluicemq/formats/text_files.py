@@ -63,7 +63,8 @@ def _decode_lines(file: io.BufferedReader, name: str, max_length: int) -> Iterat
     encoding = _detect_encoding(data, name)
     decoder = codecs.getincrementaldecoder(encoding)()
     newlines = io.IncrementalNewlineDecoder(None, translate=True)
-    count, rest = 0, ""
+    count = 0
+    rest = ""
     while True:
         try:
             text = newlines.decode(decoder.decode(data, final=not data), final=not data)

@@ -108,7 +108,8 @@ def stays_within_level(name: str) -> bool:
 
 def matches(filter: str, topic: str) -> bool:
     """Whether a filter (without share prefix) matches a topic. The slow reference for all other matchers."""
-    wanted, given = filter.split("/"), topic.split("/")
+    wanted = filter.split("/")
+    given = topic.split("/")
     if topic.startswith("$") and wanted[0] in ("+", "#"):
         return False  # [MQTT-4.7.2-1]
     for position, level in enumerate(wanted):

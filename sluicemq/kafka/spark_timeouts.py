@@ -39,7 +39,8 @@ def failover_options(kafka: Kafka) -> dict[str, str]:
 
 def reading_options(kafka: Kafka) -> dict[str, str]:
     """`failover_options` for a source whose query starts now."""
-    measured, connection = round_trip(kafka), resolve(kafka)
+    measured = round_trip(kafka)
+    connection = resolve(kafka)
     # The driver's offset query waits this long for a frozen leader, and only Spark's retry finds the new one. That
     # retry makes a new client. Micro-batch tasks use the same timeout without a retry.
     seconds = max(_ELECTION_SECONDS, measured.patience(_OFFSET_ROUND_TRIPS))

@@ -76,12 +76,14 @@ class Backoff:
     """Pauses that double after each failure. Jitter keeps the nodes of a cluster from retrying together."""
 
     def __init__(self, first: float = 0.1, longest: float = 3.0) -> None:
-        self._first, self._longest = first, longest
+        self._first = first
+        self._longest = longest
         self._next = first
 
     def pause(self) -> float:
         """Seconds to wait after a failure."""
-        seconds, self._next = self._next, min(2 * self._next, self._longest)
+        seconds = self._next
+        self._next = min(2 * self._next, self._longest)
         return random.uniform(seconds / 2, seconds)  # noqa: S311  # nosec B311
 
     def reset(self) -> None:

@@ -29,7 +29,8 @@ def read_records(
     spark: SparkSession, start: PositionLike, end: PositionLike, archive: str | Path | None, cluster: Cluster
 ) -> DataFrame:
     """A batch, for the arguments of `sluicemq.spark.read`."""
-    first, last = LogPosition.parse(start), LogPosition.parse(end)
+    first = LogPosition.parse(start)
+    last = LogPosition.parse(end)
     if archive is None:
         return read_log(spark, first, last, cluster)
     return read_history(spark, str(archive), first, last, cluster)

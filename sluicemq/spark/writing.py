@@ -125,7 +125,8 @@ def write_stream(
 
 def _publisher(options: Mapping[str, str]) -> Callable[[DataFrame, int], None]:
     """A function that writes a batch. Spark Connect pickles it to its server, so it uses nothing of this package."""
-    plain, order = {name: str(value) for name, value in options.items()}, ORDER
+    plain = {name: str(value) for name, value in options.items()}
+    order = ORDER
 
     def publish(records: DataFrame, _batch_id: int) -> None:
         if order in records.columns:

@@ -110,7 +110,8 @@ class StatisticsStore:
     expire = drop_older  # rows have no order but their dates
 
     def _check_date(self, record: HistoricalRecord) -> None:
-        previous, self._previous = self._previous, record
+        previous = self._previous
+        self._previous = record
         if previous and record.at_ms < previous.at_ms - _LATE_MS:
             _log.warning(
                 "The report of %s is dated %d s before the previous one, of %s. Statistics are charted and deleted by"

@@ -186,7 +186,8 @@ class MessageStore:
 
         A clock that was behind may have dated it.
         """
-        columns, dropped = MESSAGES.c, 0
+        columns = MESSAGES.c
+        dropped = 0
         is_old = columns.at_ms < before_ms
         with self._database.writing() as connection:
             for partition in connection.scalars(

@@ -49,7 +49,8 @@ class NodeCollector(Collector):
 
     def __init__(self, counters: Counters, gauges: Mapping[str, Callable[[], float]]) -> None:
         self._loop = asyncio.get_running_loop()
-        self._counters, self._gauges = counters, gauges
+        self._counters = counters
+        self._gauges = gauges
         self._values: dict[str, float] = {}
 
     def collect(self) -> Iterable[Metric]:

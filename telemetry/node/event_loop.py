@@ -58,4 +58,5 @@ class LoopMonitor(Periodic):
 
     def _beat(self) -> None:
         now = self._clock()
-        self.delay, self._due_at = max(0.0, now - self._due_at), now + _BEAT
+        self.delay = max(0.0, now - self._due_at)
+        self._due_at = now + _BEAT

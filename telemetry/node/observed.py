@@ -23,9 +23,11 @@ class Observed:
 
     def __init__(self, node: str, role: str, address: Address | None) -> None:
         """`role` is as in `GatewayState`; without an `address` nothing is served."""
-        self._node, self._address = node, address
+        self._node = node
+        self._address = address
         self.registry = process_registry(COORDINATOR if role == COORDINATOR else "gateway", node=node)
-        self.live, self.ready = Health(), Health()
+        self.live = Health()
+        self.ready = Health()
         activity = (
             "waiting for a coordinator" if role == EDGE else "loading subscriptions and joining the cluster"
         )

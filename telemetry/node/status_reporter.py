@@ -35,16 +35,19 @@ class RateMeter:
 
     def __init__(self, counters: Counters) -> None:
         self._counters = counters
-        self._at, self._totals = time.monotonic(), self._read()
+        self._at = time.monotonic()
+        self._totals = self._read()
 
     def measure(self) -> tuple[Rates, float]:
         """The message rates, and the CPU use in percent of one core."""
-        at, totals = time.monotonic(), self._read()
+        at = time.monotonic()
+        totals = self._read()
         seconds = max(at - self._at, 1e-3)
         *rates, cpu = (
             round((now - before) / seconds, 1) for now, before in zip(totals, self._totals, strict=True)
         )
-        self._at, self._totals = at, totals
+        self._at = at
+        self._totals = totals
         return Rates(*rates), cpu
 
     def _read(self) -> tuple[float, ...]:
@@ -112,8 +115,11 @@ class StatusReporter:
         stalled_for: Callable[[], float],
     ) -> None:
         """`append`, `publish` and `stalled_for` are as in `Link`."""
-        self._indicators, self._append, self._stalled_for = indicators, append, stalled_for
-        self._started_at, now_ms = time.monotonic(), epoch_ms()
+        self._indicators = indicators
+        self._append = append
+        self._stalled_for = stalled_for
+        self._started_at = time.monotonic()
+        now_ms = epoch_ms()
         self._identity = GatewayState(
             settings.node,
             now_ms,

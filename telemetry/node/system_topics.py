@@ -46,7 +46,8 @@ class SystemPublisher:
     def __init__(self, node: str, publish: Callable[[InboundMessage], None], *, retain: bool) -> None:
         self.unsettled_bytes = 0
         """The caller must bound it, by dropping messages."""
-        self._publish, self._retain = publish, retain
+        self._publish = publish
+        self._retain = retain
         self._headers = encode_headers(PublishRecord("", b"", node=node, retain=retain))
 
     def publish(self, topic: str, payload: bytes) -> None:
@@ -97,7 +98,8 @@ class _SystemMessage(InboundMessage):
         self, publisher: SystemPublisher, topic: str, payload: bytes, retain: bool, headers: Headers
     ) -> None:
         super().__init__(topic, payload, 0, retain, headers)
-        self._publisher, self.size = publisher, len(topic) + len(payload) + _OVERHEAD
+        self._publisher = publisher
+        self.size = len(topic) + len(payload) + _OVERHEAD
 
     def settle(self, result: Result) -> None:
         self._publisher.settled(self, result)

@@ -133,7 +133,8 @@ def _shown(services: Services, choices: ProviderChoices) -> AuthenticationModel:
 
 
 def _provider(name: str, choices: ProviderChoices) -> ProviderModel:
-    secrets, stored = secrets_of(name), choices.of(name)
+    secrets = secrets_of(name)
+    stored = choices.of(name)
     order = choices.order or ()
     return ProviderModel(
         name=name,

@@ -57,7 +57,8 @@ def show_client(_: Viewer, clients: Clients, client_id: ClientId) -> ClientDetai
     """Show a client's session, subscriptions, queued messages and will."""
     with clients.view.reading() as view:
         session = view.sessions.get(client_id)
-        place, will = view.sessions.place(client_id), view.sessions.will(client_id)
+        place = view.sessions.place(client_id)
+        will = view.sessions.will(client_id)
         subscriptions = view.subscriptions.of_client(client_id)
     if session is None:
         raise NotFoundError(f"client {client_id!r} has no session")

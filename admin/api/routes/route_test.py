@@ -61,7 +61,8 @@ def explain_client(asked: ClientQuestion, _: Viewer, clients: Clients, cluster: 
 def try_route(asked: RouteQuestion, _: Viewer, clients: Clients, cluster: NeedsCluster) -> RouteTest:
     """List the subscribers and delivery paths for a message, without publishing it."""
     _check_topic(asked.topic)
-    table, strategies = cluster.table(), cluster.share_strategies
+    table = cluster.table()
+    strategies = cluster.share_strategies
     with clients.view.reading() as view:
         matching = view.subscriptions.find(SubscriptionQuery(topic=asked.topic), 0, sys.maxsize)[1]
         around = RoutingContext(cluster.names, lambda client: _is_connected(view, client), table, strategies)

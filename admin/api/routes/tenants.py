@@ -52,6 +52,7 @@ def put_tenant_limits(
     mount_point: PathName, given: TenantLimitsModel, _: Operator, cluster: NeedsCluster
 ) -> None:
     """Replace a tenant's limits. They apply at once, but end no session and delete no message."""
-    name, limits = typed_mount_point(mount_point), TenantLimits(**given.model_dump())
+    name = typed_mount_point(mount_point)
+    limits = TenantLimits(**given.model_dump())
     store_limits(cluster.settings_log(), name, limits)
     cluster.known_states.take(*tenant_record.encode_limits(name, limits), is_new=True)  # for the next list

@@ -108,7 +108,8 @@ async def blocked(view: View) -> None:
 
 
 def _until(row: Row) -> Cell:
-    ends, now_ms = row["expires_at_ms"], epoch_ms()
+    ends = row["expires_at_ms"]
+    now_ms = epoch_ms()
     if ends is None:
         return Cell("never")
     return Cell("expired", tone="quiet") if ends <= now_ms else Cell(ago(ends, now_ms), hint=timestamp(ends))

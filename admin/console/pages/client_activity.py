@@ -68,7 +68,8 @@ def _direction(messages: int, octets: int, last_at_ms: int | None) -> Cell:
 def _losses(found: dict[str, Any]) -> Facts:
     items: Facts = []
     for refusal in found["refusals"]:
-        times, when = counted(refusal["count"], "time"), ago(refusal["last_at_ms"], epoch_ms())
+        times = counted(refusal["count"], "time")
+        when = ago(refusal["last_at_ms"], epoch_ms())
         note = f"{refusal['reason'].replace('_', ' ')}: {times}, last {when}"
         items.append((f"{refusal['action'].upper()} refused", Cell(refusal["name"], mono=True, note=note)))
     for drops in found["drops"]:

@@ -23,7 +23,8 @@ class ClientSubscriptions:
 
     def __init__(self, view: View, client_id: str) -> None:
         """Add the table to the current page."""
-        self._view, self._client_id = view, client_id
+        self._view = view
+        self._client_id = client_id
         with ui.element("div").classes("head").style("align-items: center; margin-top: 6px"):
             with ui.element("div"):
                 heading(2, "Subscriptions")

@@ -43,7 +43,9 @@ class CredentialsForm:
 
     def __init__(self, view: View, row: Row | None, done: Callable[[], Awaitable[None]]) -> None:
         """`row` is None for new credentials; `done` is called after they are saved."""
-        self._view, self._row, self._done = view, row, done
+        self._view = view
+        self._row = row
+        self._done = done
         self._name: ui.input | None = None
 
     def fill(self) -> None:

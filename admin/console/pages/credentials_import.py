@@ -29,7 +29,8 @@ class ImportForm:
 
     def __init__(self, view: View, done: Callable[[Report], Awaitable[None]]) -> None:
         """`done` is called after the credentials are stored."""
-        self._view, self._done = view, done
+        self._view = view
+        self._done = done
         self._large_file: str | None = None
         self._reviewed: list[str] = []
 
@@ -64,7 +65,8 @@ class ImportForm:
         await self._done(await self._send(text, dry_run=False))
 
     async def _load(self, event: UploadEventArguments) -> None:
-        data, text = await event.file.read(), ""
+        data = await event.file.read()
+        text = ""
         try:
             text = decode_text(data)
         except TextFileError as error:

@@ -41,7 +41,8 @@ class _Letters:
     """It pages by offset, because row numbers shift as letters are added."""
 
     def __init__(self, view: View, name: str) -> None:
-        self._view, self._name = view, name
+        self._view = view
+        self._name = name
         self._path = f"/integrations/{encode_name(name)}{PATH}"
         self._before: int | None = None
         self._next_before: int | None = None
@@ -99,7 +100,8 @@ class _Letters:
         count = 0
         while remaining is not None:
             answer = await self._view.calls.send("POST", f"{self._path}/resend", remaining)
-            count, remaining = count + answer["count"], answer["remaining"]
+            count = count + answer["count"]
+            remaining = answer["remaining"]
         ui.notify(f"Queued {counted(count, 'message')}.", type="positive")
 
 

@@ -24,7 +24,9 @@ class ProviderForm:
 
     def __init__(self, view: View, row: Row, done: Callable[[], Awaitable[None]]) -> None:
         """`row`: the provider, with its schema."""
-        self._view, self._row, self._done = view, row, done
+        self._view = view
+        self._row = row
+        self._done = done
         self._fields: dict[str, Callable[[], Any]] = {}
         self._secrets: set[str] = set()
 

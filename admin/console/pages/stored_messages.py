@@ -44,7 +44,8 @@ class _Messages:
     """A topic's messages. It pages by offset, because row numbers shift as messages are added and deleted."""
 
     def __init__(self, view: View, topic: str) -> None:
-        self._view, self._topic = view, topic
+        self._view = view
+        self._topic = topic
         self._range: dict[str, int] = {}
         self._start = self._end = 1  # the offsets on display, half-open
         self._listing = Listing(
@@ -85,7 +86,9 @@ class _Messages:
     async def _fetch(self, request: PageRequest) -> tuple[int, list[Row]]:
         asked = self._range
         page = await self._view.calls.get(_PATH, topic=self._topic, limit=request.limit, **asked)
-        rows, first, last = page["items"], page["first_offset"], page["last_offset"]
+        rows = page["items"]
+        first = page["first_offset"]
+        last = page["last_offset"]
         if asked is self._range:  # otherwise a newer request supersedes this one
             self._end = page["next_offset"]
             self._start = rows[0]["offset"] if rows else self._end

@@ -38,7 +38,9 @@ class QueueReader:
         self, context: CoordinatorContext, backlogs: Backlogs | None, is_cancelled: Callable[[], bool]
     ) -> None:
         """`backlogs` is None without a session store."""
-        self._topics, self._cache, self._backlogs = context.topics, context.topic_cache, backlogs
+        self._topics = context.topics
+        self._cache = context.topic_cache
+        self._backlogs = backlogs
         # Past open transactions, in which a dispatcher may have chosen the member.
         self._offsets = Offsets(context.kafka, committed=False, is_cancelled=is_cancelled)
         self._ranges = RangeReader(context.kafka, is_cancelled=is_cancelled)
@@ -77,8 +79,11 @@ class QueueReader:
         return portion
 
     def _of_device(self, read: Read, backlogs: Backlogs) -> Portion:
-        key, wanted, fetch = read.client_id, read.wanted, backlogs.messages
-        floor, end = wanted.progress.floor, wanted.end or 0
+        key = read.client_id
+        wanted = read.wanted
+        fetch = backlogs.messages
+        floor = wanted.progress.floor
+        end = wanted.end or 0
         if wanted.has_ended and wanted.end is not None:
             fetch = backlogs.logged  # The store has deleted what was cleared.
         if read.offsets is None and wanted.has_ended:
@@ -99,7 +104,9 @@ class QueueReader:
             raise KafkaNotReadyError(f"The Kafka topic {self._topics.shares} is missing")
 
     def _of_application(self, read: Read) -> Generator[Message, None, None]:
-        topic, key, wanted = self._topics.application(read.client_id), encode_key(read.client_id), read.wanted
+        topic = self._topics.application(read.client_id)
+        key = encode_key(read.client_id)
+        wanted = read.wanted
         if not self._exists(topic):
             return
         end = self._offsets.end(topic, 0)
@@ -143,14 +150,18 @@ def _first_portion(read: Read, queue: Queue) -> Portion:
 
 
 def _portion(read: Read, queue: Iterable[Message]) -> Portion:
-    wanted, portion, size = read.wanted, Portion(), 0
-    is_unfinished, sent = unfinished(wanted.progress), set(wanted.sent)
+    wanted = read.wanted
+    portion = Portion()
+    size = 0
+    is_unfinished = unfinished(wanted.progress)
+    sent = set(wanted.sent)
     repeats = Repeats.from_json(wanted.progress.marks)
     for count, message in enumerate(queue):
         if count == PORTION or size > PORTION_BYTES:
             portion.is_last = False
             break
-        offset, group = message.offset, message.filter
+        offset = message.offset
+        group = message.filter
         portion.end = offset + 1
         if wanted.has_ended and not is_group(group):
             is_repeat = repeats.is_repeat(message.source_partition, message.source_offset, "", group)

@@ -23,7 +23,9 @@ class ReturnScheduler:
     def __init__(
         self, reader: QueueReader, groups: ShareGroups, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        self._reader, self._groups, self._clock = reader, groups, clock
+        self._reader = reader
+        self._groups = groups
+        self._clock = clock
         self._reads: BackgroundReads[_Request, Portion] = BackgroundReads(
             "the messages that members return to their share groups",
             self._list_queues,

@@ -93,7 +93,9 @@ class ShareReturns:
     ) -> None:
         """`answer` accepts the connection, if any, of a session that no longer `waits_for_clearing`."""
         self._answer = answer
-        self._sessions, self._subscriptions, self._progress = sessions, subscriptions, progress
+        self._sessions = sessions
+        self._subscriptions = subscriptions
+        self._progress = progress
         self._store_session = store
         self._pending: dict[str, dict[str, PendingReturn]] = {}
         self._due: OrderedDict[str, Read | None] = OrderedDict()
@@ -189,13 +191,16 @@ class ShareReturns:
         """Call it before the session's state is deleted. Its queue stays until the entry is done."""
         session = self._sessions[client_id]
         if (progress := self._progress.get(client_id)) is not None:
-            name, client_type = session.connection, APPLICATION
+            name = session.connection
+            client_type = APPLICATION
         elif (
             self._has_queue(client_id)
             and self.may_have_messages(client_id)
             and not self.is_clearing(client_id)
         ):
-            name, client_type, progress = _ENDED, DEVICE, Progress(0)
+            name = _ENDED
+            client_type = DEVICE
+            progress = Progress(0)
         else:
             return
         pending = PendingReturn(
@@ -256,7 +261,8 @@ class ShareReturns:
             return next(filter(self._is_current, reads), None)
         if not self._is_unread(client_id):
             return None
-        session, progress = self._sessions[client_id], self._progress.get(client_id)
+        session = self._sessions[client_id]
+        progress = self._progress.get(client_id)
         if session.client_type == APPLICATION and progress is None:
             return None
         groups = self._groups(client_id)
@@ -280,7 +286,8 @@ class ShareReturns:
         return Read(client_id, wanted, None, session, progress, kept)
 
     def _is_current(self, read: Read) -> bool:
-        session, progress = self._sessions.get(read.client_id), self._progress.get(read.client_id)
+        session = self._sessions.get(read.client_id)
+        progress = self._progress.get(read.client_id)
         if read.name is None:
             return session is read.session and progress is read.progress
         is_beginning = (
@@ -292,7 +299,9 @@ class ShareReturns:
         return not is_beginning and self._pending.get(read.client_id, {}).get(read.name) is read.wanted
 
     def _take_stored(self, read: Read, name: str, portion: Portion) -> Iterator[Effect]:
-        client_id, wanted, session = read.client_id, read.wanted, self._sessions.get(read.client_id)
+        client_id = read.client_id
+        wanted = read.wanted
+        session = self._sessions.get(read.client_id)
         is_declined = wanted.client_type != APPLICATION and not wanted.has_ended
         if is_declined and (session is None or session.connection != wanted.connection):
             # They were still queued for the next connection, or for the session's end.
@@ -317,7 +326,8 @@ class ShareReturns:
                 yield from self._answer(client_id)
 
     def _take_offline(self, read: Read, portion: Portion) -> Iterator[Effect]:
-        client_id, progress = read.client_id, read.progress
+        client_id = read.client_id
+        progress = read.progress
         if portion.returned:
             if progress is not None:
                 covered = range(read.wanted.progress.floor, portion.end)
@@ -349,7 +359,8 @@ class ShareReturns:
         return self.may_have_messages(client_id)
 
     def _wait(self, client_id: str, groups: frozenset[str]) -> None:
-        self._alone[client_id], self._groups_version = groups, None
+        self._alone[client_id] = groups
+        self._groups_version = None
 
     def _groups(self, client_id: str) -> list[Subscription]:
         return [

@@ -77,7 +77,8 @@ class GroupDispatcher(GroupRole[GroupPartition]):
 
     @override
     def load(self, takeover: Takeover) -> GroupPartition:
-        number, committed = takeover.partition, takeover.committed
+        number = takeover.partition
+        committed = takeover.committed
         begin = takeover.resume_offset(committed.offset, may_replay=True)
         source = source_of(Metadata(self._context.kafka).raw_topic_id(self._topic), self._share.group, number)
         return GroupPartition(number, source, begin, _deduplication(committed.metadata), group=self._name)
@@ -124,7 +125,8 @@ class GroupDispatcher(GroupRole[GroupPartition]):
 
     def _reachable(self, members: Sequence[Member]) -> dict[Member, tuple[KafkaTopic, KafkaTopic]]:
         """The members whose Kafka topics are available, with those topics (I11). Without one, the messages wait."""
-        topics, properties = self._context.topics, self._context.application_properties
+        topics = self._context.topics
+        properties = self._context.application_properties
         needed = {
             member: (
                 topics.of_application(member.client_id, properties),
@@ -142,7 +144,9 @@ class GroupDispatcher(GroupRole[GroupPartition]):
         raise KafkaNotReadyError(f"No member's Kafka topic is available, such as {min(unavailable)}")
 
     def _write(self, transaction: Transaction, delivery: Delivery) -> None:
-        message, member, topics = delivery.message, delivery.member, self._context.topics
+        message = delivery.message
+        member = delivery.member
+        topics = self._context.topics
         is_direct = not delivery.is_into_session
         headers = shared_record.encode_dispatched(
             message.headers,

@@ -56,6 +56,7 @@ class Members:
         finally:
             with self._lock:
                 self._is_dispatching = False
-                waiting, self._settled = self._settled, []
+                waiting = self._settled
+                self._settled = []
             for settled in waiting:
                 settled()

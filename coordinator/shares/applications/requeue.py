@@ -31,7 +31,8 @@ class Requeues:
     """Answers `RequeueShared`, for edges of release 0.2.0."""
 
     def __init__(self, context: CoordinatorContext, offsets: StartOffsets) -> None:
-        self._context, self._offsets = context, offsets
+        self._context = context
+        self._offsets = offsets
         self._lookups: dict[str, asyncio.Future[ShareRejection | None]] = {}
         context.services.on_query(RequeueShared, self._requeue)
 
@@ -58,7 +59,8 @@ class Requeues:
             answer(SharedRequeued(is_written=False))
 
     def _append(self, query: RequeueShared, answer: Answer) -> None:
-        context, group = self._context, query.group
+        context = self._context
+        group = query.group
         topic, headers = returned_record(context, group, query.headers)
         context.appender.enqueue(
             topic,

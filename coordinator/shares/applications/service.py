@@ -55,7 +55,8 @@ class ApplicationShares:
     """The coordinator's side of `contracts.link.application_shares`."""
 
     def __init__(self, context: CoordinatorContext, groups: ShareGroups) -> None:
-        self._context, self._groups = context, groups
+        self._context = context
+        self._groups = groups
         self._offsets = StartOffsets(context.kafka, context.topics)
         Requeues(context, self._offsets)
         self._loop = asyncio.get_running_loop()
@@ -102,7 +103,8 @@ class ApplicationShares:
             task.add_done_callback(edge.lookups.discard)
 
     def _join(self, peer: Peer, request: JoinShare) -> None:
-        edge, group = self._edges[peer], request.group
+        edge = self._edges[peer]
+        group = request.group
         if request.connection_id in edge.fenced:
             return
         if peer.is_remote and edge.is_full(group):

@@ -35,7 +35,8 @@ class StartOffsets:
     """Checks and initializes groups. Any thread may call it."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
-        self._kafka, self._topics = kafka, topics
+        self._kafka = kafka
+        self._topics = topics
         self._valid_until: dict[str, float] = {}
 
     def is_prepared(self, group: str) -> bool:
@@ -44,7 +45,8 @@ class StartOffsets:
 
     def prepare(self, group: str, *, is_new: bool) -> ShareRejection | None:
         """Make sure that a group's topic exists, and that a group without members has committed offsets. Blocks."""
-        share, prefix = parse_group(group), self._topics.prefix
+        share = parse_group(group)
+        prefix = self._topics.prefix
         try:
             exists = self.is_prepared(group) or self._initialize(share, is_new)
         except (KafkaException, KafkaNotReadyError) as error:
@@ -75,7 +77,8 @@ class StartOffsets:
                 return False
             if not is_new:
                 return True
-            partitions, backoff = len(found.partitions), Backoff()
+            partitions = len(found.partitions)
+            backoff = Backoff()
             for attempt in range(1, _ATTEMPTS + 1):
                 if self._has_offsets(consumer, topic, partitions):
                     return True

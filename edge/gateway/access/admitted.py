@@ -52,7 +52,9 @@ class Admitted:
     def change(self, connection: Connection, identity: Identity) -> None:
         """Apply new permissions, dropping the will and the subscriptions that they deny."""
         self.add(connection, identity)
-        permissions, mount, will = connection.permissions, connection.mount, connection.will
+        permissions = connection.permissions
+        mount = connection.mount
+        will = connection.will
         if permissions is None:
             return
         if will is not None:

@@ -121,7 +121,8 @@ class Authenticator:
 
     def replace(self, chain: Chain) -> None:
         """Use a new chain. The old one is closed when its pending authentications have finished."""
-        former, self._chain = self._chain, chain
+        former = self._chain
+        self._chain = chain
         pending = [*self._pending.values(), *self.enhanced.replace(chain)]
         task = asyncio.get_running_loop().create_task(_close_after(former, pending))
         self._closing.add(task)

@@ -168,7 +168,8 @@ class IdentityWatcher:
         if revisions[Group.BLOCKED] != known.get(Group.BLOCKED):
             blocked = BlockList(self._sources.blocks.list())
             ended = {connection for connection, who in present if _is_blocked(blocked, who)}
-        chains, rebuilt = self._sources.chains, None
+        chains = self._sources.chains
+        rebuilt = None
         if chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
             rebuilt = chains.rebuild()
         return _Found(revisions, credentials, blocked, ended, rebuilt, mount_points)

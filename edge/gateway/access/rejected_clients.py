@@ -63,7 +63,8 @@ class RejectedClients:
             self._timer = self._loop.call_later(_PERIOD, self._write_soon)
 
     async def _write(self) -> None:
-        lines, self._lines = self._lines, {}
+        lines = self._lines
+        self._lines = {}
         if not lines:
             return
         try:

@@ -41,7 +41,8 @@ class RetriedAccess:
         accept: Accept,
         drop_denied: Callable[[Connection], None],
     ) -> None:
-        self._url, self._counters = url, counters
+        self._url = url
+        self._counters = counters
         self._create = partial(
             Access, counters=counters, timeout=timeout, accept=accept, drop_denied=drop_denied
         )

@@ -64,7 +64,8 @@ class ConnectAdmission:
 
     def state(self) -> AdmissionState:
         """For status reports and metrics. The limit is that of ordinary clients."""
-        ordinary, preferred = self._ordinary.state(), self._preferred.state()
+        ordinary = self._ordinary.state()
+        preferred = self._preferred.state()
         return AdmissionState(
             waiting=ordinary.waiting + preferred.waiting,
             longest_wait_s=max(ordinary.longest_wait_s, preferred.longest_wait_s),
@@ -102,7 +103,9 @@ class SocketQueue:
 
     def __init__(self, counters: Counters, rate: Rate, round_trip: RoundTrip) -> None:
         """`rate` is the operator's limit on new connections, if any."""
-        self._counters, self._rate, self._round_trip = counters, rate, round_trip
+        self._counters = counters
+        self._rate = rate
+        self._round_trip = round_trip
         self._loop = asyncio.get_running_loop()
         self._connects = ConnectQueue(counters, ConnectLimit(round_trip), rate, self._changed)
         self._sockets: WaitingList[WaitingSocket] = WaitingList()
@@ -115,7 +118,8 @@ class SocketQueue:
 
     def state(self) -> AdmissionState:
         """For status reports and metrics."""
-        now, connects = time.monotonic(), self._connects
+        now = time.monotonic()
+        connects = self._connects
         oldest_socket_at = next((socket.spoke_at for socket in self._sockets), now)
         return AdmissionState(
             waiting=len(self._sockets) + connects.waiting,
@@ -183,7 +187,8 @@ class SocketQueue:
 
     def _advance(self) -> None:
         self._is_scheduled = False
-        now, longest_wait = time.monotonic(), self._round_trip.limit(LONGEST_WAIT)
+        now = time.monotonic()
+        longest_wait = self._round_trip.limit(LONGEST_WAIT)
         can_start_more = self._connects.advance(now, _PER_ITERATION, longest_wait)
         self._apply_time_limits(now, longest_wait)
         self._open_some(now)
@@ -207,12 +212,14 @@ class SocketQueue:
         Places come free in batches, and a CONNECT that has waited for the next one has used up much of its client's
         patience.
         """
-        limit, queued = self._connects.limit.places, self._connects.in_turn
+        limit = self._connects.limit.places
+        queued = self._connects.in_turn
         room = min(limit - self._connects.in_progress, (limit + 1) // 2)
         return len(self._handshakes) + queued < room and not self._rate.wait(now)
 
     def _open_some(self, now: float) -> None:
-        most, most_closed = _PER_ITERATION, _CLOSED_PER_ITERATION
+        most = _PER_ITERATION
+        most_closed = _CLOSED_PER_ITERATION
         while most and most_closed and self._sockets and self._can_open(now):
             socket = self._sockets.next()
             if now - socket.spoke_at > BRIEF_SECONDS and socket.has_left():

@@ -55,7 +55,9 @@ class ConnectQueue:
     ) -> None:
         """`on_change` asks for a call of `advance`."""
         self.limit = limit
-        self._counters, self._rate, self._on_change = counters, rate, on_change
+        self._counters = counters
+        self._rate = rate
+        self._on_change = on_change
         self._waiting: OrderedDict[_Connect, Callable[[], None]] = OrderedDict()
         """What starts each, oldest first."""
         self._startable: WaitingList[_Connect] = WaitingList()
@@ -90,7 +92,8 @@ class ConnectQueue:
         self, connection: Connection, client_id: str, start: Callable[[], None], *, is_out_of_turn: bool
     ) -> None:
         """Call `start` now or later, or close the connection."""
-        connect, now = _Connect(connection, client_id), time.monotonic()
+        connect = _Connect(connection, client_id)
+        now = time.monotonic()
         connection.on_flush = partial(self._update, connect)
         self._waiting[connect] = start
         connects = self._by_client.setdefault(client_id, deque()) if client_id else deque()
@@ -141,7 +144,8 @@ class ConnectQueue:
                 self._start(connect, now)
 
     def _start(self, connect: _Connect, now: float) -> None:
-        start, connect.stage = self._waiting.pop(connect), _Stage.CONNECTING
+        start = self._waiting.pop(connect)
+        connect.stage = _Stage.CONNECTING
         self._startable.serve(connect)
         self._out_of_turn.discard(connect)
         self._rate.spend(now)
@@ -164,7 +168,8 @@ class ConnectQueue:
 
     def _update(self, connect: _Connect) -> None:
         """Follow a connection's progress."""
-        connection, now = connect.connection, time.monotonic()
+        connection = connect.connection
+        now = time.monotonic()
         state = connection.core.state
         if state is State.CLOSED:
             self._counters.connects_abandoned += connect.stage is _Stage.WAITING
@@ -175,13 +180,15 @@ class ConnectQueue:
         if state is State.CONNECTED:
             if connect.stage is _Stage.CONNECTING:
                 self._answered(connect, now)
-                connect.stage, connect.accepted_at = _Stage.ACCEPTED, now
+                connect.stage = _Stage.ACCEPTED
+                connect.accepted_at = now
             connect.steps += 1
             if connect.steps > _FIRST_STEPS or now - connect.accepted_at > _FIRST_SECONDS:
                 self._end(connect, now)
                 return
             self.limit.packets_waiting(id(connect), connection.core.unanswered, now)
-        is_owed, has_place = _is_owed(connection), connect in self._places
+        is_owed = _is_owed(connection)
+        has_place = connect in self._places
         if is_owed and not has_place:
             self._places[connect] = now
             self._on_change()

@@ -93,7 +93,8 @@ class ConnectLimit:
         """So many of a new client's packets wait for their answers."""
         if min(count, _MOST_PACKETS) <= self._packets.get(client, 0):
             return
-        self._packets[client], self._weighed_at = min(count, _MOST_PACKETS), now
+        self._packets[client] = min(count, _MOST_PACKETS)
+        self._weighed_at = now
         if len(self._packets) > LOWEST:
             del self._packets[next(iter(self._packets))]
             self._weight = max(median(self._packets.values()) / _ORDINARY_PACKETS, 1.0)

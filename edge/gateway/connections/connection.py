@@ -296,7 +296,8 @@ class Connection(ClientState, asyncio.Protocol):
 
     def react(self) -> None:
         """Handle the core's events and schedule a flush."""
-        core, handler = self.core, self._handler
+        core = self.core
+        handler = self._handler
         while events := core.events_received():  # a handler may cause more events
             for event in events:
                 if type(event) is PublishReceived:
@@ -372,9 +373,11 @@ class Connection(ClientState, asyncio.Protocol):
     def flush(self) -> None:
         """Send the core's output, and schedule packets that were waiting for it."""
         self._dirty = False
-        core, transport = self.core, self._transport
+        core = self.core
+        transport = self._transport
         if self._early_answer is not None and not core.is_answer_early:
-            answer, self._early_answer = self._early_answer, None
+            answer = self._early_answer
+            self._early_answer = None
             answer()
         if self._initial is not None:
             if not self._initial.update():
@@ -455,7 +458,8 @@ class Connection(ClientState, asyncio.Protocol):
 
     def _write_unsent(self) -> None:
         """Afterwards the socket is congested, or nothing waits."""
-        transport, unsent = self._transport, self._unsent
+        transport = self._transport
+        unsent = self._unsent
         if transport is not None and unsent is not None:
             while unsent.size and not self.is_congested and not transport.is_closing():
                 view = unsent.take_view() if isinstance(transport, TCPTransport) else None
@@ -481,7 +485,8 @@ class Connection(ClientState, asyncio.Protocol):
 
     def _write_rest(self, transport: asyncio.Transport) -> None:
         """Before closing. Without QoS 0, which the transport would hold outside the node's budget."""
-        unsent, self._unsent = self._unsent, None
+        unsent = self._unsent
+        self._unsent = None
         if unsent is not None:
             self._outbox.counters.drop("dropped_slow", self.client_id, unsent.drop_qos0())
             self._write(transport, unsent.take(unsent.size))
@@ -662,7 +667,8 @@ class Connection(ClientState, asyncio.Protocol):
         """A pause of ours postpones the deadline, because a PINGREQ may be unread. One of the client's does not."""
         self._timer = None
         is_unread = (self.is_paused or self.is_backlog_full) and not self._is_held_back
-        now, deadline = self._loop.time(), self.core.deadline()
+        now = self._loop.time()
+        deadline = self.core.deadline()
         if deadline is None or now < deadline or self._transport is None:
             self._watch_deadline()
         elif is_unread or was_unread:  # reading may have resumed only just now

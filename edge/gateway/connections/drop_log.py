@@ -34,7 +34,8 @@ class DropLog:
                 self._cause,
                 extra={"client": client_id},
             )
-            self._count, self._next_at = 0, now + _INTERVAL
+            self._count = 0
+            self._next_at = now + _INTERVAL
 
 
 def count_dropped(counters: Counters, outcome: DeliveryOutcome, client_id: str) -> None:

@@ -42,7 +42,9 @@ class FullWindow:
     """It ends once the window has room at the end of a period, and leaves its size as it is."""
 
     def __init__(self, connection: Receiver, counters: Counters) -> None:
-        self._connection, self._core, self._counters = connection, connection.core, counters
+        self._connection = connection
+        self._core = connection.core
+        self._counters = counters
         self._least = first_window(self._core)
         self._period = min(self._core.keep_alive / _PERIODS_IN_KEEP_ALIVE or _STANDSTILL, _STANDSTILL)
         self._acknowledged = 0
@@ -69,7 +71,8 @@ class FullWindow:
         self._timer = asyncio.get_running_loop().call_later(self._period, self._end_period)
         if self._acknowledged:
             core.resize_window(self._least + self._acknowledged)
-            self._acknowledged, self._silent_for = 0, 0.0
+            self._acknowledged = 0
+            self._silent_for = 0.0
         elif core.window < core.widest_window:  # It may be collecting a batch before it acknowledges any.
             core.resize_window(2 * core.window)
         else:

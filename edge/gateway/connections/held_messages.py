@@ -27,7 +27,8 @@ class HeldMessages:
     """If they fill half of the client's queue, they go ahead of the remaining retained messages (I10)."""
 
     def __init__(self, limits: ServerLimits) -> None:
-        self._max_messages, self._room = limits.maximum_queued // 2, limits.maximum_queued_bytes // 2
+        self._max_messages = limits.maximum_queued // 2
+        self._room = limits.maximum_queued_bytes // 2
         self._reads: dict[str, object] = {}
         self._queue: deque[_Held] = deque()
         self._by_topic: dict[str, deque[_Held]] = {}

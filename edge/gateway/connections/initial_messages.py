@@ -66,7 +66,8 @@ class InitialMessages:
         core = self._connection.core
         self._is_overdue |= core.is_draining or not core.is_holding
         if self._acknowledge is not None and (self._is_overdue or self._are_sent()):
-            acknowledge, self._acknowledge = self._acknowledge, None
+            acknowledge = self._acknowledge
+            self._acknowledge = None
             acknowledge()
         if self._are_sent():
             self.close()
@@ -91,7 +92,8 @@ class InitialMessages:
 
     def _tick(self) -> None:
         self._timer = None
-        connection, core = self._connection, self._connection.core
+        connection = self._connection
+        core = self._connection.core
         connection.changed()
         if self._are_sent():
             return

@@ -31,6 +31,7 @@ class Outbox:
         self._dirty.append(connection)
 
     def _flush(self) -> None:
-        dirty, self._dirty = self._dirty, []
+        dirty = self._dirty
+        self._dirty = []
         for connection in dirty:
             connection.flush()

@@ -40,7 +40,8 @@ class ConnectionRegistry:
 
     def add(self, connection: Connection, handle: SessionHandle) -> None:
         """Give a connection its handle, and queue it."""
-        connection.handle, connection.id = handle, handle.id
+        connection.handle = handle
+        connection.id = handle.id
         self._by_id[handle.id] = connection
         self._queues.setdefault(handle.client_id, []).append(handle)
 

@@ -46,7 +46,8 @@ class SessionEvents:
 
     def _with_next_releases(self, first: ExchangeReleased, done: Done | None) -> tuple[SessionEvent, Done]:
         """One event for a connection's consecutive PUBRELs. Each packet id has at most one pending."""
-        packet_ids, callbacks = [first.packet_id], [done]
+        packet_ids = [first.packet_id]
+        callbacks = [done]
         while self._waiting:
             _, event, done = self._waiting[0]
             if not isinstance(event, ExchangeReleased) or event.connection != first.connection:

@@ -45,7 +45,8 @@ class UnsentFrames:
         """Append the core's output."""
         frames = iter(frames)
         for frame in frames:
-            header, chunks = PacketCursor(frame, 1), [frame]
+            header = PacketCursor(frame, 1)
+            chunks = [frame]
             missing = header.variable() - header.remaining
             while missing > 0:
                 chunks.append(next(frames))
@@ -137,7 +138,8 @@ class UnsentBudget:
     """
 
     def __init__(self, max_bytes: int, counters: Counters) -> None:
-        self._max_bytes, self._counters = max_bytes, counters
+        self._max_bytes = max_bytes
+        self._counters = counters
         self._sizes: dict[SlowReader, int] = {}  # in the order in which they fell behind
         self._total = 0
         self._log = DropLog(

@@ -156,7 +156,8 @@ class Fanout:
             return
         counters = self._counters
         counters.routed_records += 1
-        route, self._headers = routed_record.decode_route(headers), headers
+        route = routed_record.decode_route(headers)
+        self._headers = headers
         if is_group(route.filter):
             self._take_shared(route, value, headers)
             return
@@ -179,7 +180,8 @@ class Fanout:
         if several := self._overlaps.take(route):
             self._deliver_overlapping(holders, several, route, record, outgoing)
         else:
-            partition, offset = route.partition, route.offset
+            partition = route.partition
+            offset = route.offset
             for connection, subscription in holders.items():
                 if not subscription.is_newer_than(partition, offset):
                     self._deliver(connection, subscription, route, record, outgoing, ())

@@ -35,7 +35,9 @@ class Feeds(Generic[FeedT]):
         events: SessionEvents,
         memory: DeliveryMemory,
     ) -> None:
-        self._local, self._link, self._counters = local, context.link, context.counters
+        self._local = local
+        self._link = context.link
+        self._counters = context.counters
         self._loop = asyncio.get_running_loop()
         self._round_trip = round_trip(context.config.connection)
         self._events = events

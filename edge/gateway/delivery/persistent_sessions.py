@@ -34,14 +34,19 @@ class PersistentSessions:
         limits: ServerLimits,
     ) -> None:
         """`devices` is None if the cluster has no store."""
-        self._link, self._subscribing, self._returning, self._limits = link, subscribing, returning, limits
-        self._devices, self._applications = devices, applications
+        self._link = link
+        self._subscribing = subscribing
+        self._returning = returning
+        self._limits = limits
+        self._devices = devices
+        self._applications = applications
 
     def resume(
         self, connection: Connection, granted: Granted, accept: Callable[[Session | None], None]
     ) -> None:
         """Restore a session, then call back, now or later, with its inbound QoS 2 state."""
-        devices, handle = self._devices, connection.handle
+        devices = self._devices
+        handle = connection.handle
         if devices is None or handle is None or not handle.is_persistent:
             self._subscribing.resume(connection, granted, partial(accept, self._inbound(granted.inbound)))
             return

@@ -40,7 +40,9 @@ class DeliveryPipeline:
         order: LiveOrder[Connection],
         probe_answered: Callable[[ProbeAnswer], None],
     ) -> None:
-        config, link, counters = context.config, context.link, context.counters
+        config = context.config
+        link = context.link
+        counters = context.counters
         returning = ShareReturner(link, counters)
         fanout = Fanout(
             local,

@@ -78,7 +78,8 @@ class ReadAhead:
 
     def close(self) -> None:
         """Its connection has ended. This also breaks the cycles with its feed, because full collections are rare."""
-        self.requeuing, self._evicted = None, lambda _messages: None
+        self.requeuing = None
+        self._evicted = lambda _messages: None
         self.messages.clear()
         self.shared.clear()
         self.size = 0

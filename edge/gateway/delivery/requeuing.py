@@ -46,7 +46,10 @@ class Requeuing:
         """Below this offset, a lost node may have sent any message."""
         self.pending: set[int] = set()
         """The offsets whose event is not durable yet."""
-        self._connection, self._events, self._holds, self._declined = connection, events, holds, declined
+        self._connection = connection
+        self._events = events
+        self._holds = holds
+        self._declined = declined
         self._swept = -1
 
     def unsubscribed(self) -> None:
@@ -57,7 +60,8 @@ class Requeuing:
         """Take the messages to decline from a feed's queue. Each is checked once."""
         if not unsent or unsent[-1].offset <= self._swept:
             return
-        new, last = [], unsent[-1].offset
+        new = []
+        last = unsent[-1].offset
         while unsent and unsent[-1].offset > self._swept:
             new.append(unsent.pop())
         self._swept = last

@@ -181,7 +181,8 @@ class Sender:
         """
         if not (self._may_be_open and (QOS, b"2") in message.headers and self._is_free(message.offset)):
             return None
-        number, placeholder = self.id_of(message.offset), OutgoingMessage(_UNKNOWN, tag=message.offset)
+        number = self.id_of(message.offset)
+        placeholder = OutgoingMessage(_UNKNOWN, tag=message.offset)
         self.connection.core.resume_release(number, placeholder, is_recorded=False)
         return self.reception(number)
 

@@ -23,7 +23,8 @@ class ShareReturner:
     """Its writes are never fenced: no other node has the messages of a clean session."""
 
     def __init__(self, link: Link, counters: Counters) -> None:
-        self._link, self._counters = link, counters
+        self._link = link
+        self._counters = counters
 
     def leave(self, connection: Connection) -> None:
         """Return a clean session's messages, once the removal of its subscriptions is durable."""

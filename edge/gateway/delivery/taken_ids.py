@@ -29,7 +29,8 @@ class TakenIds:
     """For one connection."""
 
     def __init__(self, connection: Connection, counters: Counters) -> None:
-        self._connection, self._counters = connection, counters
+        self._connection = connection
+        self._counters = counters
         self._timer: asyncio.TimerHandle | None = None
         self._awaited: tuple[int, int] | None = None
         self._overdue: Delivery | None = None
@@ -62,7 +63,8 @@ class TakenIds:
         self._timer = asyncio.get_running_loop().call_later(seconds, self._give_up_on, holder)
 
     def _give_up_on(self, holder: Delivery) -> None:
-        self._overdue, self._awaited = holder, None
+        self._overdue = holder
+        self._awaited = None
         if (feed := self._connection.feed) is not None:
             feed.pump()
 

@@ -66,7 +66,8 @@ class ClusterClock:
         self._due_at = asked_at + _INTERVAL
 
         def answered(answer: asyncio.Future[ClusterInfo]) -> None:
-            waited, prompt = time.monotonic() - asked_at, self.prompt_seconds
+            waited = time.monotonic() - asked_at
+            prompt = self.prompt_seconds
             is_slow = waited > self._limit(_QUICK)
             if answer.cancelled() or is_slow:
                 self._due_at = asked_at

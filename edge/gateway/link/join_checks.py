@@ -49,5 +49,6 @@ def duplicate_node(config: GatewayConfig, other: str) -> DuplicateNodeError:
 
 
 def _read_topics(config: GatewayConfig) -> list[str]:
-    topics, node = config.topics, config.node
+    topics = config.topics
+    node = config.node
     return [topic.name for topic in topics.of_edge(node) if topic.name != topics.uplink(node)]

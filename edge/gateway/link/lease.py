@@ -24,7 +24,9 @@ class Lease:
 
     def __init__(self, link: RemoteLink, seconds: float, clock: ClusterClock, kafka: RoundTrip) -> None:
         self.clock = clock
-        self._link, self._seconds, self._kafka = link, seconds, kafka
+        self._link = link
+        self._seconds = seconds
+        self._kafka = kafka
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._asked_at: float | None = None

@@ -46,6 +46,7 @@ class LeaseDoubt:
             self._settle(Result())
 
     def _settle(self, result: Result) -> None:
-        held, self._held = self._held, []
+        held = self._held
+        self._held = []
         for done in held:
             done(result)

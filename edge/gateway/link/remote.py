@@ -48,7 +48,8 @@ class RemoteLink(Link):
         """`lease_seconds` is None if a spool acknowledges the publishes."""
         self.served = asyncio.Event()
         """Set once a coordinator has answered `Join`."""
-        self._incarnation, self._appender = incarnation, appender
+        self._incarnation = incarnation
+        self._appender = appender
         self._epoch = 0
         self._queries: dict[int, tuple[Query[Any], Callable[[Any], None]]] = {}
         self._kinds: dict[str, type[Event]] = {}
@@ -127,7 +128,8 @@ class RemoteLink(Link):
 
     def _begin_epoch(self, epoch: int) -> None:
         self._epoch = epoch
-        unanswered, self._queries = self._queries, {}
+        unanswered = self._queries
+        self._queries = {}
         if self.served.is_set():
             self._notify(CoordinatorChanged())
         self.served.set()

@@ -42,7 +42,9 @@ class UplinkWriter:
         self, topic: str, incarnation: str, appender: Appender, doubt: LeaseDoubt | None = None
     ) -> None:
         self._doubt = doubt
-        self._topic, self._incarnation, self._appender = topic, incarnation, appender
+        self._topic = topic
+        self._incarnation = incarnation
+        self._appender = appender
         self._sequence = count(1)
         self._uncommitted: dict[int, Done] = {}
         self._last_waiting: dict[str, InboundMessage] = {}
@@ -58,7 +60,8 @@ class UplinkWriter:
         settle: Done = message.settle
         if message.qos and (waits or message.connection_id in self._last_waiting):
             self._last_waiting[message.connection_id] = message
-            waits, settle = True, partial(self._settle_waiting, message)
+            waits = True
+            settle = partial(self._settle_waiting, message)
         envelope = Envelope(
             PUBLISH,
             self._incarnation,
@@ -106,7 +109,8 @@ class UplinkWriter:
     def _send(self, record: UplinkRecord) -> None:
         envelope, key, value, headers, done = record
         if envelope.wants_result and done is not None:
-            self._uncommitted[envelope.sequence], done = done, None
+            self._uncommitted[envelope.sequence] = done
+            done = None
         reported = partial(self._reported, envelope.sequence, done)
         self._appender.enqueue(self._topic, value, key, [envelope.header(), *headers], reported, 0)
 

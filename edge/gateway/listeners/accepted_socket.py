@@ -182,7 +182,8 @@ class AcceptedSocket:
         self.close()
 
     async def _hand_over(self, connection: Connection, protocol: asyncio.Protocol) -> None:
-        port, has_passed = self._port, False
+        port = self._port
+        has_passed = False
         try:
             if port.guards.certificates is None:
                 await port.loop.connect_accepted_socket(lambda: protocol, self._socket)

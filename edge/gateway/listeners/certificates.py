@@ -86,7 +86,8 @@ class Certificates:
 
     def reload(self) -> bool:
         """Reload the files, log the outcome, and return whether they are in use."""
-        self._seen, self._retry_at = self._fingerprint(), math.inf
+        self._seen = self._fingerprint()
+        self._retry_at = math.inf
         try:
             context = _read(self._listener, self._files)
             validities = _inspect(self._listener, self._files, context)
@@ -153,7 +154,8 @@ def _inspect(listener: str, files: CertificateFiles, context: ssl.SSLContext) ->
         found = {"certificate": _by_subject(certificates_in(files.certificate))}
         if "client_ca" not in paths:
             return found
-        authorities, lists = certificates_in(paths["client_ca"]), lists_in(paths["client_ca"])
+        authorities = certificates_in(paths["client_ca"])
+        lists = lists_in(paths["client_ca"])
         if lists and "crl" not in paths:
             log.warning(
                 "Ignoring the revocation lists in %s: move them to the file of SLUICEMQ_SSL_CLIENT_CRL",

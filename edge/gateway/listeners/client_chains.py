@@ -39,7 +39,8 @@ class ClientChains:
     """The verified chains of one TLS context."""
 
     def __init__(self, authorities: Sequence[x509.Certificate], revocations: Revocations) -> None:
-        self._authorities, self._revocations = authorities, revocations
+        self._authorities = authorities
+        self._revocations = revocations
         self._verified: OrderedDict[bytes, tuple[float, _Issuers]] = OrderedDict()
         self._issuers = lru_cache(_CACHED_CHAINS)(self._completed)
         names = {authority.subject for authority in authorities}
@@ -59,7 +60,8 @@ class ClientChains:
             context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
 
     def _check(self, connection: ssl.SSLObject) -> tuple[bytes, ...]:
-        chain, now = peer_chain(connection), time.time()
+        chain = peer_chain(connection)
+        now = time.time()
         if not chain:
             return ()
         key = hashlib.sha256(chain[0]).digest()

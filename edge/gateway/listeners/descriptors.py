@@ -24,7 +24,9 @@ class DescriptorBudget:
 
     def __init__(self, ports: Sequence[GuardedPort], admission: ConnectAdmission, counters: Counters) -> None:
         """`ports` may grow later."""
-        self._ports, self._admission, self._counters = ports, admission, counters
+        self._ports = ports
+        self._admission = admission
+        self._counters = counters
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         self.most = sys.maxsize if limit == resource.RLIM_INFINITY else limit - min(_RESERVED, limit // 4)
         """Client sockets."""

@@ -72,7 +72,8 @@ class GuardedPort:
 
     async def open(self, host: str, port: int, backlog: int) -> tuple[str, int]:
         """Listen, and return the first bound address. Raises `OSError`."""
-        flags, last_error = socket.AI_PASSIVE, OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
+        flags = socket.AI_PASSIVE
+        last_error = OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
         found = await self.loop.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=flags)
         for family, address in dict.fromkeys((info[0], info[4]) for info in found):
             try:

@@ -81,7 +81,8 @@ class Listeners:
         Raises:
             OSError: Binding failed; `filename` has the address.
         """
-        config, where = self._config, dict[str, object]()
+        config = self._config
+        where = dict[str, object]()
         if config.tcp_enabled:
             self.tcp = await self._listen(self._shell, config.host, config.port, self._guards_of_tcp)
             where |= _address_fields(self.tcp)

@@ -57,7 +57,8 @@ class ProxyHeader:
         """Version 1: a line of text."""
         if buffer.endswith(b"\r\n"):
             self.origin = _line_origin(bytes(buffer))
-            self.is_complete, self.wanted = True, 0
+            self.is_complete = True
+            self.wanted = 0
         elif b"\n" in buffer or b"\r" in buffer[:-1]:
             raise ProxyHeaderError("the PROXY line does not end with CRLF")
         else:
@@ -81,7 +82,8 @@ class ProxyHeader:
             return
         if command == _PROXY:
             self.origin = _binary_origin(kind, bytes(buffer[_HEAD : _HEAD + length]))
-        self.is_complete, self.wanted = True, 0
+        self.is_complete = True
+        self.wanted = 0
 
 
 def _line_origin(line: bytes) -> tuple[str, int] | None:

@@ -250,7 +250,8 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
 
     def _shut_down(self) -> None:
         """Send the library's last output, and close the socket."""
-        socket, websocket = self._socket, self._websocket
+        socket = self._socket
+        websocket = self._websocket
         data = websocket.data_to_send()
         if socket.is_closing():
             return

@@ -72,7 +72,8 @@ class LastSent:
 
     def stored(self) -> tuple[SentValue, ...]:
         """For the session's next connection: the latest values that fit."""
-        values, room = [], _STORED_BYTES
+        values = []
+        room = _STORED_BYTES
         for topic, sent in reversed(self._sent.items()):
             copies = tuple(sent.floors.items())
             value = SentValue(
@@ -115,13 +116,15 @@ class LastSent:
             return self._is_copy_behind(message, filters[message.filter], publisher, had_filter)
         if not retain and message.topic not in self._sent:
             return False
-        sent, offset = self._entry(message.topic, message.source_partition), message.source_offset
+        sent = self._entry(message.topic, message.source_partition)
+        offset = message.source_offset
         # A slow publish can follow what others have published after the SUBACK.
         must_precede = retain or publisher == sent.publisher
         if must_precede and all(offset <= sent.floors.get(filter, -1) for filter in filters):
             return True
         if retain:
-            sent.retained, sent.at_ms = max(sent.retained, offset), epoch_ms()
+            sent.retained = max(sent.retained, offset)
+            sent.at_ms = epoch_ms()
             sent.subscribes = self._subscribes
         return False
 
@@ -142,7 +145,9 @@ class LastSent:
             return True
         sent = self._entry(message.topic, copy.partition)
         if needs_floor:
-            sent.floors[message.filter], sent.at_ms, sent.publisher = copy.offset, epoch_ms(), publisher
+            sent.floors[message.filter] = copy.offset
+            sent.at_ms = epoch_ms()
+            sent.publisher = publisher
         # What the client received before it made this subscription does not replace the copy [MQTT-3.3.1-9].
         return may_race and sent.retained == copy.offset
 

@@ -41,7 +41,9 @@ def together(
     Returns:
         None if each is newer than the message, or excludes it by No Local.
     """
-    qos, as_published, identifiers = -1, False, []
+    qos = -1
+    as_published = False
+    identifiers = []
     for candidate in matching:
         if (is_own and candidate.no_local) or candidate.is_newer_than(partition, offset):  # [MQTT-3.8.3-3]
             continue

@@ -28,7 +28,8 @@ class ClientEvents:
 
     def __init__(self, context: EdgeContext) -> None:
         self.peak_connections = 0
-        self._node, self._is_enabled = context.config.node, context.config.sys_client_events
+        self._node = context.config.node
+        self._is_enabled = context.config.sys_client_events
         self._counters = context.counters
         self._publisher = SystemPublisher(self._node, context.link.publish, retain=False)
         self._clients: dict[Connection, ClientDetails] = {}
@@ -65,7 +66,8 @@ class ClientEvents:
         """A connection has ended. One that was never accepted is ignored."""
         if (client := self._clients.pop(connection, None)) is None:
             return
-        name, reason = client.client_id, event.reason_code
+        name = client.client_id
+        reason = event.reason_code
         log.info("Client %r disconnected: %s", name[:80], reason_name(reason), extra={"client": name})
         if self._is_enabled:
             self._add(client.topic(self._node, "disconnected"), client.disconnected(reason, epoch_ms()))

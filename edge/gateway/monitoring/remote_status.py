@@ -29,7 +29,10 @@ class RemoteStatus:
     ) -> None:
         self.coordinator: str | None = None
         """The node that answered last."""
-        self._node, self._link, self._kafka, self._clock = node, link, kafka, clock
+        self._node = node
+        self._link = link
+        self._kafka = kafka
+        self._clock = clock
         self._failure: Failure | None = Failure("the router has not answered a probe yet")
         self._asked_at: float | None = None
         self._renewed_at = -math.inf

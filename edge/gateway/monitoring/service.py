@@ -38,8 +38,10 @@ class Monitoring:
         coordinator: Indicators | None,
     ) -> None:
         """`coordinator` is None on a remote edge."""
-        config, link = context.config, context.link
-        self._clients, self._access = clients, access
+        config = context.config
+        link = context.link
+        self._clients = clients
+        self._access = access
         self._exposure = Exposure(config, lambda: listeners.addresses, self._authentication)
         self._remote: RemoteStatus | None = None
         if coordinator is None:

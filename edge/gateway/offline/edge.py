@@ -55,7 +55,8 @@ class SpoolingEdge:
         self, config: GatewayConfig, directory: Path, on_fatal: Callable[[Exception], None] | None = None
     ) -> None:
         """Open the spool, or raise `SpoolError`. `on_fatal` is called when the process cannot continue."""
-        self.config, self.counters = config, Counters()
+        self.config = config
+        self.counters = Counters()
         self._on_fatal = on_fatal or (lambda error: log.error("The edge cannot continue", exc_info=error))
         kafka = config.connection
         messages, control = edge_downlinks(config)
@@ -169,7 +170,8 @@ class SpoolingEdge:
         await self._lease.clock.synchronize(self._link)
         if time.monotonic() - asked_at <= self._lease.clock.prompt_seconds and not self._problem():
             log.log(logging.WARNING if self._clients.is_offline else logging.INFO, "The edge is online")
-            self._starting_until, self._link.is_offline = 0.0, False
+            self._starting_until = 0.0
+            self._link.is_offline = False
             self._clients.go_online()
 
     def _watch(self) -> None:

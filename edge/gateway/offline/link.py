@@ -27,7 +27,8 @@ class SpoolingLink(RemoteLink):
     ) -> None:
         super().__init__(topics, node, "", appender, control)
         self.is_offline = False
-        self._topic, self._spool = topics.uplink(node), spool
+        self._topic = topics.uplink(node)
+        self._spool = spool
         self._loop = asyncio.get_running_loop()
         self._unsent = count(-1, -1)  # keys of queries that have no sequence number in this incarnation
         self._fenced: Collection[str] = ()
@@ -41,7 +42,9 @@ class SpoolingLink(RemoteLink):
 
     def end(self, connections: Collection[str]) -> None:
         """End the incarnation. The next one must write nothing for these connections, whose sessions are released."""
-        self._incarnation, self._epoch, self._fenced = "", 0, connections
+        self._incarnation = ""
+        self._epoch = 0
+        self._fenced = connections
         self.served.clear()
         self._queries = {next(self._unsent): asked for asked in self._queries.values()}
 
@@ -91,6 +94,7 @@ class SpoolingLink(RemoteLink):
     def _begin_epoch(self, epoch: int) -> None:
         self.served.set()  # even the first coordinator has missed requests, so `CoordinatorChanged` is due
         super()._begin_epoch(epoch)
-        returned, self._returned = self._returned, []
+        returned = self._returned
+        self._returned = []
         for append in returned:
             append()

@@ -26,7 +26,8 @@ class Budgets:
         """`is_held` tells whether a paused client has to wait for the router too."""
         self._is_held = is_held
         self._round_trip = round_trip
-        self._max_total, self._max_client = max_bytes, max_bytes // _CLIENT_SHARE
+        self._max_total = max_bytes
+        self._max_client = max_bytes // _CLIENT_SHARE
         self._held = self._postponed = 0
         self._paused: set[Connection] = set()
         self._loop = asyncio.get_running_loop()
@@ -39,7 +40,8 @@ class Budgets:
 
     def charge(self, message: PendingPublish) -> bool:
         """Account for a new publish; False if it must be dropped instead."""
-        connection, size = message.connection, message.size
+        connection = message.connection
+        size = message.size
         if not self._held:  # Idle time is not a stall.
             self._progress_at = self._loop.time()
         if self._held + size > self._max_total or connection.held_bytes + size > self._max_client:

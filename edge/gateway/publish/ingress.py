@@ -43,7 +43,8 @@ class Ingress:
     ) -> None:
         """`on_durable` gets the partition and offset of a client's publish, if the link reports them."""
         self.watchdog = watchdog
-        self._link, self._counters = context.link, context.counters
+        self._link = context.link
+        self._counters = context.counters
         self._tracing = tracing
         self._on_durable = on_durable
         kafka = round_trip(context.config.connection)
@@ -65,7 +66,8 @@ class Ingress:
             self._counters.drop("refused_publishes", connection.client_id)
             self.reject(connection, packet, ReasonCode.PAYLOAD_FORMAT_INVALID)
             return
-        message, tracer = PendingPublish(self, connection, packet), self._tracing.active
+        message = PendingPublish(self, connection, packet)
+        tracer = self._tracing.active
         if not self._budgets.charge(message):
             self._counters.dropped_publishes += 1
             if tracer is not None:
@@ -114,7 +116,8 @@ class Ingress:
         if result.error is not None:
             self._failed(message, result)
         else:
-            message.reason, connection.has_published = _SUCCESS, True
+            message.reason = _SUCCESS
+            connection.has_published = True
             if message.qos:
                 self._counters.durable += 1
             if result.offset >= 0:

@@ -66,7 +66,8 @@ class PublishPipeline:
         reserve: DiskReserve | None = None,
     ) -> None:
         self.reserve = reserve
-        self._session_events, self._spool = session_events, context.spool
+        self._session_events = session_events
+        self._spool = context.spool
         self.probes = Probes(context.link)
         self.ingress = Ingress(context, tracing, watchdog, offsets.published, self.probes.request)
         self.admission = Admission(

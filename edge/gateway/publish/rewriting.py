@@ -14,7 +14,8 @@ TOO_LONG = "too long with its mount point"
 
 def mounted(packet: Publish, mount: MountPoint) -> Publish | None:
     """A tenant's publish or will under the cluster's names; None if one of these is too long."""
-    topic, properties = mount.published_topic(packet.topic), packet.properties
+    topic = mount.published_topic(packet.topic)
+    properties = packet.properties
     if properties.response_topic is not None:
         properties = properties.changed(response_topic=mount.topic(properties.response_topic))
     if is_too_long(topic) or is_too_long(properties.response_topic or ""):

@@ -33,12 +33,10 @@ class RouterLag:
         self, link: Link, request_probe: Callable[[], None], round_trip: RoundTrip, eased: Callable[[], None]
     ) -> None:
         """`eased` is called when `holds` may have become False for some clients."""
-        self._link, self._request_probe, self._round_trip, self._eased = (
-            link,
-            request_probe,
-            round_trip,
-            eased,
-        )
+        self._link = link
+        self._request_probe = request_probe
+        self._round_trip = round_trip
+        self._eased = eased
         self._unrouted = Counter[str]()
         """By connection id."""
         self._total = 0
@@ -91,7 +89,8 @@ class RouterLag:
             self._timer.cancel()
         self._unrouted -= self._probed or Counter()
         self._total = self._unrouted.total()
-        self._probed, self._is_router_down = None, False
+        self._probed = None
+        self._is_router_down = False
         if self._total >= MAX_UNROUTED // 2:
             self._probe()
         self._eased()

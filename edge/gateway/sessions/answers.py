@@ -34,9 +34,14 @@ class Answers:
         changes: Changes,
         registry: ConnectionRegistry,
     ) -> None:
-        topics, node = context.config.topics, context.config.node
-        self._clients, self._changes, self._counters = clients, changes, context.counters
-        self._context, self._drain, self._registry = context, drain, registry
+        topics = context.config.topics
+        node = context.config.node
+        self._clients = clients
+        self._changes = changes
+        self._counters = context.counters
+        self._context = context
+        self._drain = drain
+        self._registry = registry
         self._disconnects = topics.disconnects(node)
         self._unread: deque[Message] = deque()
         self._is_stopped = False

@@ -22,7 +22,9 @@ class Changes:
     """Executes the commands that session owners forward."""
 
     def __init__(self, link: Link, registry: ConnectionRegistry, subscribing: NodeSubscriptions) -> None:
-        self._link, self._registry, self._subscribing = link, registry, subscribing
+        self._link = link
+        self._registry = registry
+        self._subscribing = subscribing
 
     def apply(self, wanted: ChangeWanted) -> None:
         """Change the subscriptions, then answer. If the client leaves meanwhile, the command may time out."""

@@ -107,9 +107,14 @@ class Clients:
         delivery: PersistentSessions,
         spooling: Spooling | None = None,
     ) -> None:
-        self._node, self._context = context.config.node, context
-        self._counters, self._link = context.counters, context.link
-        self._registry, self._events, self._delivery, self._spooling = registry, events, delivery, spooling
+        self._node = context.config.node
+        self._context = context
+        self._counters = context.counters
+        self._link = context.link
+        self._registry = registry
+        self._events = events
+        self._delivery = delivery
+        self._spooling = spooling
         self.awaited_ends = AwaitedEnds()
         self._awaits_every_end = context.config.presence and not context.link.is_remote
         self._policy = ConnectPolicy(context)
@@ -174,7 +179,8 @@ class Clients:
             handle.subscriptions = ()
         self.stop_waiting(handle)
         handle.enter(Phase.CONNECTED)
-        handle.session_present, handle.packet_ids = answer.session_present, answer.packet_ids
+        handle.session_present = answer.session_present
+        handle.packet_ids = answer.packet_ids
         handle.may_decline = answer.may_decline
         handle.is_taken_over = answer.is_taken_over
         handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2

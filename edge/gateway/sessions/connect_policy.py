@@ -53,7 +53,8 @@ class ConnectPolicy:
         return self._handle(connection, packet)
 
     def _handle(self, connection: Connection, packet: Connect) -> SessionHandle | ReasonCode:
-        client_id, proven = connection.client_id, connection.client_type
+        client_id = connection.client_id
+        proven = connection.client_type
         if is_integration := CONNECT_PROPERTY in packet.properties.user_properties:
             proven = proven or APPLICATION
         types = self._types if proven is None else self._types.proven(proven)

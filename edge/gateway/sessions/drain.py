@@ -24,7 +24,8 @@ class Drain:
     """While it is active, the node is not ready and rejects new clients."""
 
     def __init__(self, registry: ConnectionRegistry, send_away: Callable[[Connection], None]) -> None:
-        self._registry, self._send_away = registry, send_away
+        self._registry = registry
+        self._send_away = send_away
         self.rate = 0.0
         """Disconnects per second; 0 while the node is not draining."""
         self._failure: Failure | None = None
@@ -58,7 +59,8 @@ class Drain:
     async def _run(self) -> None:
         """Continues when the node is empty, because a client that was being authenticated may still arrive."""
         remaining: Iterator[Connection] = iter(())
-        allowed, counted_at = 1.0, time.monotonic()
+        allowed = 1.0
+        counted_at = time.monotonic()
         while True:
             while allowed >= 1:
                 connection = next(remaining, None) or next(remaining := self._connected(), None)
@@ -70,7 +72,8 @@ class Drain:
             await asyncio.sleep(_TICK)
             now = time.monotonic()
             # No more than a second's worth, so that a pause of the event loop causes no burst.
-            allowed, counted_at = min(allowed + self.rate * (now - counted_at), max(1.0, self.rate)), now
+            allowed = min(allowed + self.rate * (now - counted_at), max(1.0, self.rate))
+            counted_at = now
 
     def _connected(self) -> Iterator[Connection]:
         return (connection for connection in self._registry if connection.core.state is State.CONNECTED)

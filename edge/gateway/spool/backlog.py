@@ -40,7 +40,8 @@ class SpoolBacklog:
     def __init__(self, database: SpoolDatabase, checked: dict[str, int]) -> None:
         self.checked = checked
         """By stream, `booted_at_ms` of the recent processes that learnt the cluster's time."""
-        self.database, self.clock = database, Clock()
+        self.database = database
+        self.clock = Clock()
         self.stream = secrets.token_urlsafe(9)
         """New for each process, so that a wiped or restored spool never reuses a position."""
         self.messages, self.size_bytes, self.last = database.totals()
@@ -78,7 +79,8 @@ class SpoolBacklog:
             self.set_oldest(batches[0])
         self.messages += sum(batch.length for batch in batches)
         self.size_bytes += sum(len(batch.data) for batch in batches)
-        self.last, self._newest = batches[-1].last, batches
+        self.last = batches[-1].last
+        self._newest = batches
         self._grown.set()
 
     def remove(self, batch: Batch) -> None:

@@ -69,7 +69,8 @@ class SpoolDatabase:
 
     def read(self, after: int, size: int) -> list[Batch]:
         """The batches behind a sequence number, up to the one that reaches `size` bytes."""
-        found, query = [], "SELECT * FROM batches WHERE last > ? ORDER BY last"
+        found = []
+        query = "SELECT * FROM batches WHERE last > ? ORDER BY last"
         with self._explained(), closing(self._db.execute(query, (after,))) as rows:
             for checksum, first, last, stream, booted_at_ms, data in rows:
                 found.append(batch := Batch(first, last, stream, booted_at_ms, data))

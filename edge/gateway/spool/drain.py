@@ -28,7 +28,8 @@ class Window:
     """
 
     def __init__(self) -> None:
-        self._size, self._used = _MIN_BYTES, 0
+        self._size = _MIN_BYTES
+        self._used = 0
         self._fastest = math.inf
         self._growth = 0
 
@@ -63,7 +64,9 @@ class Drain:
     """It may be replaced at any time, because the intake drops what it has already."""
 
     def __init__(self, spool: Spool, send: Send) -> None:
-        self._spool, self._backlog, self._send = spool, spool.backlog, send
+        self._spool = spool
+        self._backlog = spool.backlog
+        self._send = send
         self._window = Window()
         self._in_flight: deque[tuple[Batch, float]] = deque()
         self._progressed = asyncio.Event()

@@ -62,7 +62,8 @@ class Spool:
         """Whether an incarnation forwards the messages."""
         self.has_delay_room = self.has_retained_room = True
         """Whether the cluster's quotas had room for such messages at the last commit."""
-        self._max_bytes, self._keeps_qos2 = max_bytes, keeps_qos2
+        self._max_bytes = max_bytes
+        self._keeps_qos2 = keeps_qos2
         self._writer = SpoolWriter(self.backlog, max_bytes, self.on_fatal)
         self.exchanges = SpooledExchanges(self._writer, self.notes)
         self._retained: deque[tuple[int, InboundMessage]] = deque()
@@ -83,7 +84,8 @@ class Spool:
     @property
     def indicators(self) -> Indicators:
         """The spool's metrics, status and readiness check."""
-        backlog, writer = self.backlog, self._writer
+        backlog = self.backlog
+        writer = self._writer
         return Indicators(
             Counters(),
             components={"spool": lambda: Failure(reason) if (reason := writer.obstacle) else None},
@@ -157,7 +159,8 @@ class Spool:
         self._release_retained()
 
     def _release_retained(self) -> None:
-        retained, is_behind = self._retained, self.is_behind
+        retained = self._retained
+        is_behind = self.is_behind
         while retained and (is_behind or retained[0][0] <= self.backlog.forwarded):
             retained.popleft()[1].settle(DURABLE)
         if retained and self._timer is None:

@@ -50,7 +50,8 @@ class SpoolingUplink(UplinkWriter):
     def start(self) -> None:
         """Forward the spool from its oldest message on, once a coordinator has answered `Join`."""
         self._stop_drain()
-        self._drain, self._spool.is_draining = Drain(self._spool, self._forward), True
+        self._drain = Drain(self._spool, self._forward)
+        self._spool.is_draining = True
 
     def close(self) -> None:
         """End the incarnation. What is spooled goes to the next one; all else that waits is settled with `FENCED`."""
@@ -89,7 +90,8 @@ class SpoolingUplink(UplinkWriter):
     def _stop_drain(self) -> None:
         if self._drain is not None:
             self._drain.stop()
-            self._drain, self._spool.is_draining = None, False
+            self._drain = None
+            self._spool.is_draining = False
 
     def _leave(self) -> None:
         """Leave the backlog on disk but report the connections' ends, or clients that left cleanly would get wills."""
@@ -106,7 +108,8 @@ class SpoolingUplink(UplinkWriter):
 
     def _forward(self, position: SpoolPosition, batch: Batch) -> None:
         """One record for the batch, unless queued records belong between its messages."""
-        messages, queue = batch.messages(), self._queue
+        messages = batch.messages()
+        queue = self._queue
         while messages:
             count = min(len(messages), MAX_MESSAGES)
             if queue:

@@ -50,19 +50,23 @@ class SpoolWriter:
         """The sequence number of the newest message, durable or not."""
         self.obstacle: str | None = None
         """Why nothing can be written, and the remedy."""
-        self._backlog, self._max_bytes, self._on_fatal = backlog, max_bytes, on_fatal
+        self._backlog = backlog
+        self._max_bytes = max_bytes
+        self._on_fatal = on_fatal
         self._batch_bytes = min(_BATCH_BYTES, max_bytes // 16 + 1)
         self._groups: deque[_Group] = deque()
         self._deleted = 0
         self._loop = asyncio.get_running_loop()
-        self._log_throttle, self._is_logged = LogThrottle(_LOG_INTERVAL), False
+        self._log_throttle = LogThrottle(_LOG_INTERVAL)
+        self._is_logged = False
         self._wanted = asyncio.Event()
         self._is_closing = False
         self._task = watched(asyncio.create_task(self._run()))
 
     def add(self, message: InboundMessage, done: Done) -> None:
         """Append a message, and call back after fsync."""
-        group, encoded = self._open_group(self._batch_bytes), encode_message(message, uptime_ms())
+        group = self._open_group(self._batch_bytes)
+        encoded = encode_message(message, uptime_ms())
         group.messages.append(encoded)
         group.size += len(encoded)
         group.callbacks.append(done)
@@ -109,14 +113,13 @@ class SpoolWriter:
 
     async def _attempt(self) -> str | None:
         """Commit once; returns the obstacle if there is one."""
-        backlog, path = self._backlog, self._backlog.database.path
+        backlog = self._backlog
+        path = self._backlog.database.path
         try:
             if self.obstacle is not None:
                 await self._commit([])  # deleting alone may succeed, and make room
-            free, allowed = (
-                await backlog.in_thread(backlog.database.free_bytes),
-                self._max_bytes - backlog.size_bytes,
-            )
+            free = await backlog.in_thread(backlog.database.free_bytes)
+            allowed = self._max_bytes - backlog.size_bytes
             groups = self._seal(min(free, allowed))
             if groups or not self._groups:
                 await self._commit(groups)
@@ -146,7 +149,8 @@ class SpoolWriter:
         return sealed
 
     async def _commit(self, groups: list[_Group]) -> None:
-        backlog, forwarded = self._backlog, self._backlog.forwarded
+        backlog = self._backlog
+        forwarded = self._backlog.forwarded
         batches = [self._batch(group) for group in groups if group.messages]
         notes = {key: value for group in groups for key, value in group.notes.items()}
         await backlog.in_thread(partial(backlog.database.write, forwarded, batches, notes))
@@ -158,7 +162,8 @@ class SpoolWriter:
                 done(DURABLE)
 
     def _batch(self, group: _Group) -> Batch:
-        backlog, last = self._backlog, group.first + len(group.messages) - 1
+        backlog = self._backlog
+        last = group.first + len(group.messages) - 1
         return Batch(
             group.first, last, backlog.stream, backlog.clock.booted_at_ms(), join_messages(group.messages)
         )

@@ -42,7 +42,10 @@ class SubscriptionChecker:
         can_compare: bool,
     ) -> None:
         """`renew` gets each contradicted filter of a connected client, which may no longer hold it."""
-        self._link, self._connections, self._local, self._renew = link, connections, local, renew
+        self._link = link
+        self._connections = connections
+        self._local = local
+        self._renew = renew
         self.can_compare = can_compare
         """Whether `compare` is worth its round trip. An older coordinator makes every record count as different."""
         self._expected: dict[bytes, int] = {}
@@ -64,8 +67,10 @@ class SubscriptionChecker:
             self._checking.cancel()
 
     def _ask(self) -> None:
-        expected, waiting = self._expected, self._waiting
-        self._expected, self._waiting = {}, []
+        expected = self._expected
+        waiting = self._waiting
+        self._expected = {}
+        self._waiting = []
         differing: set[bytes] = set()
 
         def finished() -> None:

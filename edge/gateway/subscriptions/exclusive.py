@@ -46,7 +46,10 @@ class Exclusive:
         is_enabled: bool,
     ) -> None:
         """`revoke` ends a connection's exclusive subscription, as UNSUBSCRIBE does."""
-        self._link, self._registry, self._writer, self._revoke = link, registry, writer, revoke
+        self._link = link
+        self._registry = registry
+        self._writer = writer
+        self._revoke = revoke
         self._is_enabled = is_enabled
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -75,7 +78,8 @@ class Exclusive:
             task.cancel()
 
     async def _claim(self, connection: Connection, filter: str) -> bool:
-        writer, claim = self._writer, Subscription(filter, HELD)
+        writer = self._writer
+        claim = Subscription(filter, HELD)
         if _is_election(connection, filter):
             # A standby keeps asking, and any record in the subscription log causes a rollover of the router.
             answer = await ask(self._link, CheckClaim(connection.client_id, filter))

@@ -22,7 +22,8 @@ class SubscriptionFloors:
     """One query serves all callers of a loop iteration, and queries are pipelined."""
 
     def __init__(self, link: Link, offsets: DeduplicationOffsets) -> None:
-        self._link, self._offsets = link, offsets
+        self._link = link
+        self._offsets = offsets
         self._waiting: list[Callable[[], None]] = []
         """For the next query."""
 
@@ -45,7 +46,8 @@ class SubscriptionFloors:
         self._waiting.append(done)
 
     def _ask_for_waiting(self) -> None:
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
 
         def answered(answer: PublishEnds) -> None:
             self._see(answer)

@@ -55,8 +55,10 @@ class NodeSubscriptions:
         watchdog: StallWatchdog,
         retained: RetainedDelivery,
     ) -> None:
-        config, link = context.config, context.link
-        self._link, self._watchdog = link, watchdog
+        config = context.config
+        link = context.link
+        self._link = link
+        self._watchdog = watchdog
         self._queues = WorkQueues()
         self.quota = SubscriptionQuota(config, local, context.counters)
         self._registry = registry = Registry(local, offsets, ShareMembers(link), retained, self.quota)

@@ -68,7 +68,8 @@ class _Part:
 
     def accepted(self) -> list[tuple[int, str]]:
         """Position in the packet and filter, for those that are not rejected."""
-        reasons, numbered = self.request.reasons, enumerate(self.request.filters[self.span], self.span.start)
+        reasons = self.request.reasons
+        numbered = enumerate(self.request.filters[self.span], self.span.start)
         return [(position, filter) for position, filter in numbered if reasons[position] < FAILURE]
 
     def reject(self, reasons: Mapping[str, int]) -> None:
@@ -273,7 +274,8 @@ class PacketHandler:
         writes: PendingWrites,
     ) -> session_event.Subscription | None:
         """Returns the subscription, unless it needs no record."""
-        connection, wanted = pending.connection, unwrapped(request.subscriptions[position])
+        connection = pending.connection
+        wanted = unwrapped(request.subscriptions[position])
         held = self._registry.get(connection, wanted.filter)
         lookup = None
         if connection.core.state is not State.CLOSED:
@@ -396,7 +398,8 @@ def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str,
     permissions = connection.permissions
     if permissions is None:
         return {}
-    mount, denied = connection.mount, {}
+    mount = connection.mount
+    denied = {}
     for filter in filters:
         own_filter = filter if mount is None else mount.own_filter(filter)
         if own_filter is None or not permissions.accepts(own_filter):

@@ -62,14 +62,16 @@ class SubscriptionQuota:
 
     def excess(self, connection: Connection, filters: Iterable[str]) -> dict[str, int]:
         """The filters that do not fit, with the reason code for SUBACK. Add the others before the next call."""
-        held, totals = self._local.view(connection), self._totals_of(connection)
+        held = self._local.view(connection)
+        totals = self._totals_of(connection)
         if connection in self._totals:
             totals = replace(totals, by_shape=dict(totals.by_shape))
         admitted: set[str] = set()
         rejected: dict[str, int] = {}
         for filter in filters:
             both = {filter, parse_exclusive(filter) or filter}  # a claim is held beside its plain filter
-            new, shapes = [part for part in both if part not in held and part not in admitted], totals.shapes
+            new = [part for part in both if part not in held and part not in admitted]
+            shapes = totals.shapes
             for new_filter in new:
                 totals.change(new_filter, 1)
             if new and (limit := self._exceeded(connection, totals, has_new_shape=totals.shapes > shapes)):
@@ -116,7 +118,8 @@ class SubscriptionQuota:
         return totals
 
     def _exceeded(self, connection: Connection, totals: _Totals, *, has_new_shape: bool) -> str | None:
-        limits, own = self._limits, connection.max_subscriptions
+        limits = self._limits
+        own = connection.max_subscriptions
         if not fits(totals.count, limits.max_subscriptions if own is None else own):
             return SUBSCRIPTIONS if own is None else "the subscription limit of its credentials"
         if not fits(totals.size, limits.max_subscription_bytes):

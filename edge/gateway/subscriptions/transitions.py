@@ -31,7 +31,9 @@ class Transitions:
         writer: SubscriptionWriter,
         floors: SubscriptionFloors,
     ) -> None:
-        self._registry, self._local, self._writer = registry, registry.local, writer
+        self._registry = registry
+        self._local = registry.local
+        self._writer = writer
         self._floors = floors
 
     def begin(self, connection: Connection, before: Versions) -> Callable[[Done], None]:

@@ -40,7 +40,8 @@ def slices(filters: Sequence[str]) -> Iterator[slice]:
         weight += _weight(filter)
         if weight >= BATCH or end == len(filters):
             yield slice(start, end)
-            start, weight = end, 0
+            start = end
+            weight = 0
 
 
 def _weight(filter: str) -> int:
@@ -114,7 +115,8 @@ class _Queue:
         self._loop = asyncio.get_running_loop()
         self._steps: deque[_Step] = deque()
         self._unacknowledged: set[_Batch] = set()
-        self._window, self._budget = WINDOW, BATCH
+        self._window = WINDOW
+        self._budget = BATCH
         self._task: asyncio.Task[None] | None = None
         self._is_running = self._is_scheduled = False
 
@@ -191,7 +193,8 @@ class _Queue:
             self._loop.call_soon(self._next_iteration)
 
     def _next_iteration(self) -> None:
-        self._is_scheduled, self._budget = False, BATCH
+        self._is_scheduled = False
+        self._budget = BATCH
         if self._steps:
             self._run()
         elif not self._unacknowledged and self._task is None:

@@ -83,8 +83,11 @@ class Tracer:
         is_remote: bool = False,
     ) -> None:
         self.switches: Collection[TraceSwitch] = ()
-        self._node, self._topics, self._is_remote = node, topics, is_remote
-        self._write, self._clock = write, clock
+        self._node = node
+        self._topics = topics
+        self._is_remote = is_remote
+        self._write = write
+        self._clock = clock
         incarnation = secrets.token_hex(2)  # queued messages keep their ids across a restart
         self._publish_ids = (f"{node}-{incarnation}-{number}" for number in itertools.count(1))
         self._unsettled: OrderedDict[int, tuple[InboundMessage, Fields]] = OrderedDict()
@@ -93,7 +96,9 @@ class Tracer:
         self._current: _Routed | None = None
         self._unreported: KafkaMessage | None = None
         """The current downlink record, until its `routed` step is written."""
-        self._second, self._written, self._left_out = 0, 0, 0
+        self._second = 0
+        self._written = 0
+        self._left_out = 0
 
     def select(self, switches: Collection[TraceSwitch]) -> None:
         """Set the active traces."""
@@ -180,7 +185,8 @@ class Tracer:
     def taking(self, record: KafkaMessage) -> None:
         """A downlink record is next; `delivered` and `passed_over` refer to it."""
         try:
-            self._current, self._unreported = _Routed.of_record(record), record
+            self._current = _Routed.of_record(record)
+            self._unreported = record
         except RecordError:
             self._current = None
         self._about_current(None)
@@ -258,7 +264,8 @@ class Tracer:
             return None
         about = self._about_delivery(self._current, receiver)
         if about and self._unreported is not None:
-            kafka, self._unreported = self._kafka_of(self._unreported), None
+            kafka = self._kafka_of(self._unreported)
+            self._unreported = None
             self._step("routed", about, client=None, filter=self._current.filter, kafka=kafka)
         return about
 
@@ -283,14 +290,16 @@ class Tracer:
     def _step(self, name: str, about: Fields, **more: Any) -> None:
         now = self._clock()
         if int(now) != self._second:
-            self._second, self._written = int(now), 0
+            self._second = int(now)
+            self._written = 0
         if self._written >= MAX_STEPS:
             self._left_out += 1
             return
         self._written += 1
         step = {"step": name, "node": self._node, "at_ms": round(now * 1_000, 3), **about, **more}
         if self._left_out:
-            step["left_out"], self._left_out = self._left_out, 0
+            step["left_out"] = self._left_out
+            self._left_out = 0
         self._write(step)
 
     def _kafka_of(self, record: KafkaMessage) -> Fields:

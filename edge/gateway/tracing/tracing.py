@@ -20,7 +20,8 @@ class Tracing:
     def __init__(self, node: str, topics: KafkaTopics, link: Link) -> None:
         self.active: Tracer | None = None
         """The tracer, while there is a trace."""
-        self._key, self._link = node.encode(), link
+        self._key = node.encode()
+        self._link = link
         self._tracer = Tracer(node, topics, self._write, is_remote=link.is_remote)
         self._traces: dict[str, tuple[TraceSwitch, asyncio.TimerHandle]] = {}
         link.listen(TraceSwitched, self._switch)

@@ -72,7 +72,8 @@ def _read_oauth(properties: Properties, jaas: dict[str, str]) -> OAuthLogin:
     properties.take_choice(("client_credentials",), _OAUTH + "grant.type")
     properties.take("sasl.login.callback.handler.class")  # each client library uses its own
     url = properties.take(_OAUTH + "token.endpoint.url") or jaas.get("oauth.token.endpoint.uri", "")
-    client_id, secret = credential("client.id", "clientId"), credential("client.secret", "clientSecret")
+    client_id = credential("client.id", "clientId")
+    secret = credential("client.secret", "clientSecret")
     if not url.startswith(("https://", "http://")) or not client_id or not secret:
         raise KafkaConfigError(
             f"OAUTHBEARER needs client credentials; set {_OAUTH}token.endpoint.url (HTTP or HTTPS), and clientId and "

@@ -70,10 +70,8 @@ def _read_authorities(properties: Properties) -> str | None:
 
 
 def _read_identity(properties: Properties) -> tuple[str | None, Secret | None]:
-    store_password, key_password = (
-        properties.take("ssl.keystore.password"),
-        properties.take("ssl.key.password"),
-    )
+    store_password = properties.take("ssl.keystore.password")
+    key_password = properties.take("ssl.key.password")
     stores = _inline_stores(
         properties,
         key_password,
@@ -125,7 +123,8 @@ def _file_store(path: Path, store_password: str | None, key_password: str | None
             f"{path} is larger than {_MAX_STORE_BYTES // MIB} MiB; use a PEM or PKCS12 file"
         )
     if data.startswith(_JKS_MAGIC):
-        source, target = shlex.quote(str(path)), shlex.quote(f"{path}.p12")
+        source = shlex.quote(str(path))
+        target = shlex.quote(f"{path}.p12")
         raise KafkaConfigError(
             f"{path} is a JKS store, which only Java can read; convert it with `keytool -importkeystore "
             f"-srckeystore {source} -destkeystore {target} -deststoretype PKCS12` and use the new file"

@@ -52,7 +52,9 @@ def add_typed_columns(
     if schema is None and event_time is None:
         return messages.withColumn(own("event_time"), published_at)
     _check_zone(messages, zone)
-    rows, time, errors = messages, published_at, []
+    rows = messages
+    time = published_at
+    errors = []
     if schema is not None:
         text, reason = payload_text(F.col(own("payload")), inflate)
         rows = rows.select("*", text.alias(_TEXT), reason.alias(_REASON))
@@ -60,7 +62,8 @@ def add_typed_columns(
         errors.append(_DATA_ERRORS)
     if event_time is not None:
         rows = rows.withColumn(_GIVEN_TIME, F.expr(event_time) if isinstance(event_time, str) else event_time)
-        rows, time = _add_time(rows, own("timestamp"), zone, max_ahead), F.col(_TIME)
+        rows = _add_time(rows, own("timestamp"), zone, max_ahead)
+        time = F.col(_TIME)
         errors.append(_TIME_ERRORS)
     data = [] if schema is None else [own("data"), own("malformed")]
     return rows.select(
@@ -77,7 +80,8 @@ def _add_data(rows: DataFrame, own: Callable[[str], str], kind: T.DataType, zone
         ),
     )
     # Spark's analyzer takes several passes for each nested lambda.
-    needed, conf = _PASSES + _PASSES_PER_LEVEL * depth(kind), rows.sparkSession.conf
+    needed = _PASSES + _PASSES_PER_LEVEL * depth(kind)
+    conf = rows.sparkSession.conf
     if needed > int(conf.get(_MOST_PASSES) or 0):
         conf.set(_MOST_PASSES, str(needed))
     errors = f"IF({_TEXT} IS NULL, {error(literal(''), _REASON)}, converted.errors)"
@@ -92,7 +96,8 @@ def _add_data(rows: DataFrame, own: Callable[[str], str], kind: T.DataType, zone
 
 def _add_time(rows: DataFrame, received_at: str, zone: str | None, max_ahead: timedelta | None) -> DataFrame:
     """Add `_TIME` and `_TIME_ERRORS`, from `_GIVEN_TIME`."""
-    kind, time = T.TimestampType(), _GIVEN_TIME
+    kind = T.TimestampType()
+    time = _GIVEN_TIME
     if rows.schema[_GIVEN_TIME].dataType != kind:
         time = let("given", f"CAST({time} AS string)", convert_scalar("given", kind, zone))
     reasons = {f"moment IS NULL AND {_GIVEN_TIME} IS NOT NULL": rejection(kind)}

@@ -70,7 +70,8 @@ def convert_parts(
 
 
 def _convert_elements(kind: T.DataType, zone: str | None, path: str, is_marked: bool) -> str:
-    [element], key = children(kind), f"key{depth(kind)}"
+    [element] = children(kind)
+    key = f"key{depth(kind)}"
     if isinstance(kind, T.ArrayType):
         item = convert_parts(
             "part",
@@ -82,13 +83,15 @@ def _convert_elements(kind: T.DataType, zone: str | None, path: str, is_marked: 
         items = f"transform(parts, (part, {key}) -> {item})"
         return let("items", items, struct(data="items.data", errors="flatten(items.errors)"))
     item = convert_parts("part", element, zone, f"concat_ws('.', {path}, {key})", is_marked=is_marked)
-    data, errors = "transform_values(items, (_, item) -> item.data)", "flatten(map_values(items).errors)"
+    data = "transform_values(items, (_, item) -> item.data)"
+    errors = "flatten(map_values(items).errors)"
     return let("items", f"transform_values(parts, ({key}, part) -> {item})", struct(data=data, errors=errors))
 
 
 def _convert_struct(kind: T.StructType, zone: str | None, path: str, is_marked: bool) -> str:
     """Fields of one type are converted as an array, so that they share an expression."""
-    field, spelled = f"field{depth(kind)}", spellings(kind)
+    field = f"field{depth(kind)}"
+    spelled = spellings(kind)
     groups: dict[str, str] = {}
     results: dict[int, str] = {}
     types = T.StructType()

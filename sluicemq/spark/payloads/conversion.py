@@ -74,7 +74,8 @@ def _convert_texts(value: str, kind: T.DataType, zone: str | None) -> str:
         return convert_scalar(value, kind, zone)
     fields = {f"f{number}": f"{value}.f{number}" for number in range(len(kind))}
     # Fields of one type are converted as an array, so that they share an expression.
-    arrays, together = {}, f"together{depth(kind)}"
+    arrays = {}
+    together = f"together{depth(kind)}"
     for child, places in places_by_type(kind).items():
         names = [f"f{place}" for place in places]
         if len(names) == 1:
@@ -98,7 +99,8 @@ def _repair(text: str, kind: T.DataType) -> str:
     token = rf"(?<=[\s:,\[])(?:{numbers})"
     single_quoted = STRING.replace('"', "'")  # which the parser accepts
     skipped = rf"""(?:[\s:,\[]|{STRING}|{single_quoted}|(?!{token})[^"'][0-9.]*+)*+"""
-    pattern, quoted = literal(rf"\G({skipped})({token})"), literal(f'$1"{MARK if is_marked else ""}$2"')
+    pattern = literal(rf"\G({skipped})({token})")
+    quoted = literal(f'$1"{MARK if is_marked else ""}$2"')
     replaced = f"regexp_replace({_trim(text)}, {pattern}, {quoted})"
     if is_marked:
         return replaced

@@ -104,7 +104,8 @@ def _split_array(rows: _Rows) -> str:
 
 
 def _split_map(rows: _Rows) -> str:
-    before, path = f"concat({_COMMA}, {_quote('name')}, ':')", "concat_ws('.', piece.path, name)"
+    before = f"concat({_COMMA}, {_quote('name')}, ':')"
+    path = "concat_ws('.', piece.path, name)"
     entry = _piece(before, _ELEMENT, path, _part(rows, _ELEMENT, "map_values({})[place]"))
     entries = f"transform(map_keys(parts), (name, place) -> {entry})"
     return _with_parts(rows, _object_of, _enclose("{", entries, "}"))
@@ -131,7 +132,8 @@ def _part(rows: _Rows, kind: str, lookup: str) -> str:
 
 
 def _enclose(opening: str, pieces: str, closing: str) -> str:
-    first, last = _piece(f"piece.json || {literal(opening)}"), _piece(literal(closing))
+    first = _piece(f"piece.json || {literal(opening)}")
+    last = _piece(literal(closing))
     return f"concat(array({first}), {pieces}, array({last}))"
 
 

@@ -26,7 +26,8 @@ class Details(NamedTuple):
         """A metric's own details over these, which are those of its template instance."""
         if not (is_template or metric.is_historical or metric.is_transient or metric.HasField("properties")):
             return self
-        properties, quality = decode_properties(metric.properties), self.quality
+        properties = decode_properties(metric.properties)
+        quality = self.quality
         for key, value in zip(metric.properties.keys, metric.properties.values, strict=False):
             if key == b"Quality" and value.HasField("int"):
                 quality = signed(value.int, 32)

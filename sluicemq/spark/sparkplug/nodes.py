@@ -116,7 +116,8 @@ class EdgeNode:
         kind = message.message_type
         # Also for a malformed birth, which may have renumbered the aliases.
         if kind == "NBIRTH":
-            self._births, self._in_sequence = {}, True
+            self._births = {}
+            self._in_sequence = True
             self._bd_seq = self._session_of(payload)
         if kind in _BIRTHS:
             self._births[message.device] = {"names": {}, "types": {}}
@@ -173,7 +174,8 @@ class EdgeNode:
         try:
             value = decode_value(metric, datatype)
         except ValueError as error:
-            value, doubt = NO_VALUE, doubt or str(error)
+            value = NO_VALUE
+            doubt = doubt or str(error)
         yield (
             *head,
             name,

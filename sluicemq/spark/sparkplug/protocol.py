@@ -100,7 +100,8 @@ def payload_class() -> Any:
             field = message.field.add(name=field_name, number=number)
             field.label = kinds.LABEL_REPEATED if label == "repeated" else kinds.LABEL_OPTIONAL
             if kind in _MESSAGES:
-                field.type, field.type_name = kinds.TYPE_MESSAGE, f".{kind}"
+                field.type = kinds.TYPE_MESSAGE
+                field.type_name = f".{kind}"
             else:
                 field.type = getattr(kinds, f"TYPE_{kind.upper()}")
             if label == "oneof":

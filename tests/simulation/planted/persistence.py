@@ -55,7 +55,7 @@ FAULTS = {
         edits=[
             Edit(
                 "coordinator.forwarding.loading:BacklogLoader._read_group",
-                "begin, known = backlog.begin, recent[client_id]",
+                "begin = backlog.begin",
                 "reads[client_id] = _Read(stored, backlog, needs_log=False); continue",
             )
         ],
@@ -69,8 +69,8 @@ FAULTS = {
         edits=[
             Edit(
                 "coordinator.forwarding.attachment:Attachment.__init__",
-                "self._unread, self.next_offset = offsets, rest.stop",
-                "self.next_offset = rest.stop",
+                "self._unread = offsets",
+                "pass",
             )
         ],
         violates={Guarantee.NO_LOSS},

@@ -121,7 +121,8 @@ class Applications(Feeds[ApplicationFeed]):
         self._link.ask(OpenApplicationTopic(client_id, False, position), lambda _: None)
 
     def _start(self, granted: Granted, end: int) -> Start:
-        progress, client_id = granted.application, granted.client_id
+        progress = granted.application
+        client_id = granted.client_id
         if progress is not None and progress.floor <= end:
             return Start(progress, end, None if granted.is_sent_unknown else granted.sent)
         if progress is not None:

@@ -23,7 +23,8 @@ class Readers:
     def __init__(
         self, kafka: KafkaConnection, topics_per_reader: int = TOPICS_PER_READER, *, is_remote: bool = False
     ) -> None:
-        self._kafka, self._topics_per_reader = kafka, topics_per_reader
+        self._kafka = kafka
+        self._topics_per_reader = topics_per_reader
         self._quiet = consumer_settings(kafka) | _SETTINGS if is_remote else None
         self._readers: list[Reader] = []
         self._by_topic: dict[str, Reader] = {}

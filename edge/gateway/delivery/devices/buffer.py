@@ -40,7 +40,8 @@ class Buffer:
         """
         self._sent = sent
         self._is_late = has_connack
-        self.client_id, self.attachment = client_id, attachment
+        self.client_id = client_id
+        self.attachment = attachment
         self._max_bytes = self._full_window = max(min(max_bytes, WINDOW_BYTES), 1)
         self.ahead = ReadAhead(budget, self._full_window, self._rewind)
         self.unsent = self.ahead.messages
@@ -61,23 +62,28 @@ class Buffer:
         """The forwarder's position in its latest page for this connection."""
         self.complete = -1
         """It has taken all of the client's messages before this offset."""
-        self._next_offset, self._is_current = 0, False
+        self._next_offset = 0
+        self._is_current = False
         self._limits = max_messages, max_bytes
         self._max_messages = max(min(max_messages, WINDOW_MESSAGES), in_flight)
         self._bytes = self._freed_messages = self._freed_bytes = 0
 
     def attach(self, complete: int, payload_cache: int) -> tuple[Attach, Credit]:
         """The commands that attach it to a new stream; `complete` is from the last page of the previous one."""
-        resume, sent, most_unknown = None, self._sent or (), self._max_messages if self._sent is None else 0
+        resume = None
+        sent = self._sent or ()
+        most_unknown = self._max_messages if self._sent is None else 0
         if (backlog := self.backlog) is not None:
-            sent, most_unknown = (), 0
+            sent = ()
+            most_unknown = 0
             if self._is_current:
                 self._next_offset = max(self._next_offset, self.last_offset + 1, backlog.end, complete)
             offsets = backlog.offsets if self._next_offset < backlog.end else b""
             resume = Resume(self._next_offset, backlog.end, backlog.deduplication, offsets)
         self._is_current = False
         self._freed_messages = self._freed_bytes = 0
-        is_late, self._is_late = self._is_late, True
+        is_late = self._is_late
+        self._is_late = True
         return (
             Attach(
                 self.client_id,
@@ -142,7 +148,8 @@ class Buffer:
     def credit(self) -> Credit | None:
         """The freed room, once it is a quarter of the window or delivery would otherwise stop."""
         growth = self._grow() if self._max_bytes < self._full_window else 0
-        messages, size = self._freed_messages, self._freed_bytes + growth
+        messages = self._freed_messages
+        size = self._freed_bytes + growth
         if not self._max_bytes:
             return None
         if not growth and 4 * messages < self._max_messages and 4 * size < self._max_bytes:
@@ -169,5 +176,6 @@ class Buffer:
         self.complete = self._next_offset = messages[0].offset
         self.last_offset = self._next_offset - 1
         self._is_current = False
-        self._in_flight_bytes, self._max_bytes = self._bytes, 0
+        self._in_flight_bytes = self._bytes
+        self._max_bytes = 0
         self._evicted()

@@ -78,7 +78,8 @@ class Devices(Feeds[Feed]):
         sender = self._sender(connection, self._topic)
         feed = Feed(sender, buffer, self._acknowledgements, self._streams.replenish, sent, requeuing)
         self._feeds[connection] = feed
-        connection.feed, handle = feed, connection.handle
+        connection.feed = feed
+        handle = connection.handle
         if (
             handle is not None
             and handle.session_present

@@ -32,8 +32,11 @@ class Feed:
         requeuing: Requeuing | None = None,
     ) -> None:
         """`sent` has the offsets that get DUP; if it is None, the first window of the backlog does."""
-        self._sender, self._connection, self._buffer = sender, sender.connection, buffer
-        self._acknowledgements, self._replenish = acknowledgements, replenish
+        self._sender = sender
+        self._connection = sender.connection
+        self._buffer = buffer
+        self._acknowledgements = acknowledgements
+        self._replenish = replenish
         self._sent_before = set(sent or ())
         self._last_sent_as = {self._sender.id_of(at): at for at in sorted(self._sent_before)}
         self._maybe_sent = sender.window if sent is None else 0
@@ -41,7 +44,8 @@ class Feed:
         self._releases = buffer.releases
         self._requeuing = buffer.ahead.requeuing = requeuing
         if requeuing is not None:
-            requeuing.sent, requeuing.uncertain_end = self._sent_before, math.inf if sent is None else 0
+            requeuing.sent = self._sent_before
+            requeuing.uncertain_end = math.inf if sent is None else 0
 
     @property
     def is_sent_partial(self) -> bool:
@@ -50,7 +54,9 @@ class Feed:
 
     def pump(self) -> None:
         """Send as much as the window allows, PUBRELs first."""
-        sender, backlog, unsent = self._sender, self._buffer.backlog, self._buffer.unsent
+        sender = self._sender
+        backlog = self._buffer.backlog
+        unsent = self._buffer.unsent
         if backlog is None:
             return
         if (requeuing := self._requeuing) is not None:
@@ -60,7 +66,8 @@ class Feed:
         while self._releases and sender.can_release(self._releases[0]):
             self._release(self._releases.popleft())
         sender.release_written()
-        ahead, queued = self._buffer.ahead, len(unsent)
+        ahead = self._buffer.ahead
+        queued = len(unsent)
         while unsent and not self._releases and sender.can_send(unsent[0].offset, unsent[0]):
             if not sender.can_write(claim_for(unsent[0])):
                 break

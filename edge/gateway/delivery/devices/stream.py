@@ -28,7 +28,8 @@ class Stream:
         """By attachment."""
         self.complete = 0
         """`Page.complete` of the last page that the buffers have taken."""
-        self._link, self._partition = link, partition
+        self._link = link
+        self._partition = partition
         self._loop = asyncio.get_running_loop()
         self._id = self._next_request = self._next_frame = self._writer = self._characters = 0
         self._commands: list[Command] = []
@@ -64,7 +65,9 @@ class Stream:
         if self._flush_call is not None:
             self._flush_call.cancel()
         request = StreamRequest(self._partition, self._id, self._next_request, self._commands)
-        self._commands, self._characters, self._flush_call = [], 0, None
+        self._commands = []
+        self._characters = 0
+        self._flush_call = None
         self._next_request += 1
         self._link.send(request)
 
@@ -87,7 +90,8 @@ class Stream:
         return None
 
     def _assemble(self) -> Page | None:
-        data, self._fragments = b"".join(self._fragments), []
+        data = b"".join(self._fragments)
+        self._fragments = []
         try:
             return decode_page(data, self._payloads)
         except RecordError as error:
@@ -100,7 +104,8 @@ class Stream:
         )
         self._id += 1
         self._next_request = self._next_frame = self._characters = 0
-        self._commands, self._fragments = [], []
+        self._commands = []
+        self._fragments = []
         for buffer in self.buffers.values():
             self.attach(buffer)
         self.flush()

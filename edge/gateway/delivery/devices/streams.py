@@ -29,8 +29,11 @@ class Streams:
     """One stream for each partition that has had a client here."""
 
     def __init__(self, context: EdgeContext, deduplication: DeduplicationOffsets, tracing: Tracing) -> None:
-        self._link, self._context, self._counters = context.link, context, context.counters
-        self._deduplication, self._tracing = deduplication, tracing
+        self._link = context.link
+        self._context = context
+        self._counters = context.counters
+        self._deduplication = deduplication
+        self._tracing = tracing
         self._partitions = 0
         self._payloads = RecentlyUsed[bytes](context.config.delivery_buffer_bytes // 4)
         self._streams: dict[int, Stream] = {}

@@ -52,13 +52,18 @@ class SpoolingClients:
         spool: Spool,
         has_subscriptions: Callable[[Connection], bool],
     ) -> None:
-        self._context, self._registry, self._events = context, registry, events
+        self._context = context
+        self._registry = registry
+        self._events = events
         self._clients = Clients(context, registry, events, delivery, self)
-        self.rejected, self.send_away = self._clients.rejected, self._clients.send_away
+        self.rejected = self._clients.rejected
+        self.send_away = self._clients.send_away
         self._loop = asyncio.get_running_loop()
         self.is_online = self.is_offline = False
-        self._spool, self._has_subscriptions = spool, has_subscriptions
-        self._known, self._held_wills = KnownSessions(spool), HeldWills(spool)
+        self._spool = spool
+        self._has_subscriptions = has_subscriptions
+        self._known = KnownSessions(spool)
+        self._held_wills = HeldWills(spool)
         self._unreported_wills = PendingRecords()
         self._has_restarted = _HAS_JOINED in spool.notes
         self._unwritten = 0
@@ -67,12 +72,15 @@ class SpoolingClients:
 
     def go_offline(self) -> None:
         """Stop waiting for the cluster."""
-        self.is_online, self.is_offline = False, True
+        self.is_online = False
+        self.is_offline = True
         self._update_all()
 
     def go_online(self) -> None:
         """Register the provisional connections, and handle the deferred subscription changes."""
-        self.is_online, self.is_offline, self._has_restarted = True, False, False
+        self.is_online = True
+        self.is_offline = False
+        self._has_restarted = False
         self._spool.note(_HAS_JOINED, b"")
         self._update_all()
 
@@ -191,7 +199,8 @@ class SpoolingClients:
         if not handle.is_provisional:
             self._send_connack(handle, session)
             return
-        connection, handle.is_provisional = self._registry[handle], False
+        connection = self._registry[handle]
+        handle.is_provisional = False
         if session is not None and not self._context.config.spool_qos2:
             connection.core.session.inbound.inherit(session.inbound)
         connection.registered()
@@ -257,7 +266,8 @@ class SpoolingClients:
             or self._registry[handle].core.state is State.CONNECTED
         ):
             return
-        client_id, connection = handle.client_id, self._registry[handle]
+        client_id = handle.client_id
+        connection = self._registry[handle]
         self._clients.stop_waiting(handle)
         if handle.phase is not Phase.CONNECTED:  # otherwise the grant has arrived
             handle.session_present = not handle.clean_start and client_id in self._known

@@ -94,7 +94,8 @@ class _WillMessage(InboundMessage):
             record = replace(record, properties=replace(record.properties, published_at_ms=epoch_ms()))
         headers = publish_record.encode_headers(record)
         super().__init__(will.topic, will.payload, record.qos, record.retain, headers, record.client_id)
-        self._will, self._owner = will, owner
+        self._will = will
+        self._owner = owner
 
     def settle(self, result: Result) -> None:  # noqa: ARG002 - nobody waits for it
         self._owner.spooled(self._will)

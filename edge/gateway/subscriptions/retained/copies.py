@@ -41,9 +41,13 @@ class Copies:
         request_probe: Callable[[], None],
         successors: Successors,
     ) -> None:
-        self._connection, self._local, self._counters = connection, local, counters
-        self._order, self._is_remote = paging.order, paging.link.is_remote
-        self._request_probe, self._successors = request_probe, successors
+        self._connection = connection
+        self._local = local
+        self._counters = counters
+        self._order = paging.order
+        self._is_remote = paging.link.is_remote
+        self._request_probe = request_probe
+        self._successors = successors
         self._loop = asyncio.get_running_loop()
         self._readings: deque[Reading] = deque()
         self._is_scheduled = self._awaits_downlink = False
@@ -103,11 +107,13 @@ class Copies:
 
     def _send(self, reading: Reading, copy: RetainedCopy, message: OutgoingMessage) -> bool:
         """Send or skip a copy; False if it has to wait."""
-        connection, lookup = self._connection, reading.lookups[copy.index]
+        connection = self._connection
+        lookup = reading.lookups[copy.index]
         subscription = self._local.holders(lookup.filter).get(connection)
         if subscription is None or lookup.holder.connection is None or connection.core.withholds(copy.topic):
             return True
-        kind, position = reading.kind(lookup), (copy.partition, copy.offset)
+        kind = reading.kind(lookup)
+        position = (copy.partition, copy.offset)
         if connection.history is not None and not subscription.is_newer_than(*position):
             kind = (
                 Kind.AGAIN
@@ -149,7 +155,8 @@ class Copies:
             if not connection.outflow.is_open:
                 return False
             connection.outflow.passed()
-        send, held = partial(self._deliver, subscription, message, qos), connection.held_messages
+        send = partial(self._deliver, subscription, message, qos)
+        held = connection.held_messages
         if ((held and held.hold_copy(copy.topic, *position, send)) or send()) and kind is Kind.NEW:
             self._order.sent(connection, copy.topic, *position)
         return True

@@ -79,7 +79,8 @@ class Paging:
     """What the reads of one edge share."""
 
     def __init__(self, link: Link, order: LiveOrder[Connection]) -> None:
-        self.link, self.order = link, order
+        self.link = link
+        self.order = order
         self.read_ids = count()
         self.open_reads = 0
         self._large: WeakValueDictionary[tuple[str, int, int], OutgoingMessage] = WeakValueDictionary()
@@ -120,7 +121,8 @@ class Reading:
             on_page: Called after each page.
             backlog: How many earlier reads the connection has not consumed.
         """
-        self.id, self.lookups = query.read_id, lookups
+        self.id = query.read_id
+        self.lookups = lookups
         is_first = query.missed_since is None
         self.new_filters = {lookup.filter for lookup in lookups if is_first and lookup.created_at is not None}
         """They began together, so none of them needs a message from before the read."""
@@ -128,7 +130,9 @@ class Reading:
         """Set by the first page."""
         self.queued_end = 0
         """As in `RetainedPage`."""
-        self._paging, self._query, self._on_page = paging, query, on_page
+        self._paging = paging
+        self._query = query
+        self._on_page = on_page
         self._copies: deque[tuple[tuple[RetainedCopy, OutgoingMessage], object]] = deque()
         self._last_page_length = self._consumed = 0
         self._has_more = self._is_asking = True
@@ -200,7 +204,9 @@ class Reading:
         )
         self._last_page_length = len(copies)
         self.queued_end = max(self.queued_end, page.queued_end)
-        self.snapshot, self._has_more, self._is_asking = page.snapshot, page.has_more, False
+        self.snapshot = page.snapshot
+        self._has_more = page.has_more
+        self._is_asking = False
         self._on_page()
 
     def _record(self, copy: RetainedCopy) -> bool:

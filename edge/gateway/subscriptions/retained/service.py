@@ -69,7 +69,10 @@ class RetainedDelivery:
     ) -> None:
         """`request_probe` makes an idle downlink report its progress to `order`, which calls `published`."""
         self.order: LiveOrder[Connection] = LiveOrder(published)
-        self._link, self._local, self._counters, self._request_probe = link, local, counters, request_probe
+        self._link = link
+        self._local = local
+        self._counters = counters
+        self._request_probe = request_probe
         self._paging = Paging(link, self.order)
         self._catch_up = CatchUp(link, self._read_again)
         self._successors = Successors(self._read_successor)
@@ -123,7 +126,8 @@ class RetainedDelivery:
 
     def durable(self, pending: PendingPacket, reasons: list[int], acknowledge: Callable[[], None]) -> None:
         """All records of a packet are settled: read, acknowledge, then send the copies."""
-        connection, pending.acknowledge = pending.connection, acknowledge
+        connection = pending.connection
+        pending.acknowledge = acknowledge
         for lookup in pending.lookups:
             if reasons[lookup.position] >= FAILURE:
                 lookup.finish()
@@ -164,7 +168,8 @@ class RetainedDelivery:
             copies.close()
 
     def _read_again(self, previous: Watch) -> None:
-        lookups, read_id = previous.lookups, next(self._paging.read_ids)
+        lookups = previous.lookups
+        read_id = next(self._paging.read_ids)
         connection = next((lookup.holder.connection for lookup in lookups if lookup.holder.connection), None)
         if connection is not None and connection.core.state is State.CONNECTED:
             self._read(PendingPacket(connection, list(lookups), read_id=read_id), previous)
@@ -238,7 +243,8 @@ class RetainedDelivery:
         if copies := self._copies.get(connection):
             copies.pump()
         while queue := self._reading.get(connection):
-            pending, reading = queue[0], queue[0].reading
+            pending = queue[0]
+            reading = queue[0].reading
             if reading is not None and reading.snapshot is None:
                 return
             has_messages = reading is not None and (not reading.is_done or bool(reading.queued_end))

@@ -33,6 +33,7 @@ class Successors:
         self._wanted[lookup.holder, topic] = replace(lookup, topic=topic)
 
     def _read_all(self) -> None:
-        wanted, self._wanted = self._wanted, {}
+        wanted = self._wanted
+        self._wanted = {}
         for lookup in wanted.values():
             self._read(lookup)
