@@ -328,7 +328,7 @@ class Granted:
     packet_ids: tuple[int, ...] = ()
     """As in `SessionRecord`."""
     may_decline: bool = False
-    """Whether the owner knows `SharesDeclined`, which those up to release 0.2.0 skip."""
+    """Set for a persistent session, because nodes up to 0.5.0 send `SharesDeclined` only then."""
     history: StoredHistory | None = None
     left_groups_below_qos_2: bool = False
     """Whether it is or was a member of share groups, and has never left one at QoS 2 or lowered that."""

@@ -8,7 +8,6 @@ from typing import Annotated
 import msgspec
 
 from contracts.link.messages import Event, Query, Request
-from contracts.routed_record import decode_route
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import ShareFilter, parse_share, validate_filter
 
@@ -65,24 +64,3 @@ class LeaveShare(Query[ShareLeft], frozen=True):
 
     connection_id: str
     group: str
-
-
-class SharedRequeued(Event, frozen=True):
-    """Unless it is written, the message stays with its member."""
-
-    is_written: bool
-
-
-class RequeueShared(Query[SharedRequeued], frozen=True):
-    """Only from edges of release 0.2.0: return to its group a record that a member was not sent."""
-
-    value: bytes
-    headers: list[tuple[str, bytes | None]]
-
-    def __post_init__(self) -> None:
-        parse_group(self.group)
-
-    @property
-    def group(self) -> str:
-        """The record's filter."""
-        return decode_route(self.headers).filter

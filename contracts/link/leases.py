@@ -47,9 +47,8 @@ class ClusterInfo(Event, frozen=True):
     now_ms: int = 0
     """The coordinator's clock."""
     checks_settings: bool = False
-    """Whether the coordinator knows `CheckSettings`."""
     compares_subscriptions: bool = False
-    """Whether it knows the `checksums` of `CheckSubscriptions`."""
+    """Coordinators set both, because edges up to 0.5.0 look at them."""
 
 
 class DescribeCluster(Query[ClusterInfo], frozen=True):

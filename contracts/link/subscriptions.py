@@ -28,7 +28,7 @@ class SubscriptionsContradicted(Event, frozen=True):
 
     keys: list[bytes]
     is_compared: bool = False
-    """Whether it answers a query's `checksums`. An older coordinator ignores them, and may take over at any time."""
+    """Set in the answer to a query with `checksums`, because edges up to 0.5.0 look at it."""
 
 
 class CheckSubscriptions(Query[SubscriptionsContradicted], frozen=True):
@@ -79,16 +79,3 @@ def key_batches(keys: Iterable[bytes]) -> Iterator[list[bytes]]:
             size = 0
     if batch:
         yield batch
-
-
-class GroupChecked(Event, frozen=True):
-    """Whether another member could take over a client's messages."""
-
-    has_others: bool
-
-
-class CheckGroup(Query[GroupChecked], frozen=True):
-    """Only from edges of release 0.2.0, when a persistent member of a share group disconnects."""
-
-    client_id: str
-    group: str

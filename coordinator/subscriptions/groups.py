@@ -114,13 +114,6 @@ class ShareGroups:
         """Whether a persistent APPLICATION, connected or not, subscribes to the group. Call it in the event loop."""
         return group in self._applications
 
-    def has_others(self, client_id: str, group: str) -> bool:
-        """Whether a member has others of its kind, connected or not, in its group. Call it in the event loop."""
-        applications = self._applications.get(group, ())
-        if client_id in applications:
-            return len(applications) > 1
-        return any(member.client_id != client_id for member in self.members(group))
-
     def has_taker(self, client_id: str, group: str, client_type: str) -> bool:
         """Whether another member of a type is online. For APPLICATIONs that is unknown, so any other counts."""
         if client_type == APPLICATION:

@@ -9,10 +9,8 @@ from itertools import islice
 from contracts.link.port import Log, Result
 from contracts.link.subscriptions import (
     CheckClaim,
-    CheckGroup,
     CheckSubscriptions,
     ClaimChecked,
-    GroupChecked,
     Holder,
     LeftoversRemoved,
     RemoveLeftovers,
@@ -43,7 +41,6 @@ class SubscriptionRequests:
         self._state = state
         self._when_current = when_current
         services.on_query(CheckClaim, self._check_claim)
-        services.on_query(CheckGroup, self._check_group)
         services.on_query(CheckSubscriptions, self._check_subscriptions)
         services.on_query(RemoveLeftovers, self._remove_leftovers)
 
@@ -59,10 +56,6 @@ class SubscriptionRequests:
             answer(ClaimChecked(holders.get(self._state.claims.holder(query.filter), Holder.OTHER)))
 
         self._when_current(check)
-
-    def _check_group(self, _peer: Peer, query: CheckGroup, answer: Answer) -> None:
-        groups = self._state.groups
-        self._when_current(lambda: answer(GroupChecked(groups.has_others(query.client_id, query.group))))
 
     def _check_subscriptions(self, peer: Peer, query: CheckSubscriptions, answer: Answer) -> None:
         if query.checksums:

@@ -29,5 +29,3 @@ class EdgeContext:
     """Whether the cluster keeps sessions beyond their connections."""
     spool: Spool | None = None
     clock: ClusterClock = field(default_factory=ClusterClock)
-    compares_subscriptions: bool = True
-    """As in the `ClusterInfo` of its first coordinator."""

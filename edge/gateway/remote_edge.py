@@ -75,7 +75,6 @@ class RemoteEdge:
             self._control,
             cluster.has_store,
             clock=lease.clock,
-            compares_subscriptions=cluster.compares_subscriptions,
         )
         self.edge = Edge(context, Indicators(self.counters, {"link": lease.failure}), None)
         self._shutdown.push_async_callback(self.edge.stop)

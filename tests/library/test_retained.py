@@ -39,10 +39,14 @@ def test_the_newest_publish_of_each_topic_counts_unless_it_is_deleted_or_expired
         payload = choice.choice((b"", b'{"celsius": %d}' % offset, b'{"celsius": %d}' % offset))
         topic = f"sensors/{choice.randrange(100)}/{choice.choice(('temp', 'other'))}"
         updates.append(
-            RetainedRecord(PublishRecord(topic, payload, "c", qos=1, properties=properties), 0, offset)
+            RetainedRecord(
+                PublishRecord(topic, payload, "c", qos=1, retain=True, properties=properties), 0, offset
+            )
         )
     choice.shuffle(updates)  # Several nodes write them.
-    moved = RetainedRecord(PublishRecord("sensors/moved/temp", b'{"celsius": 1}', "c", qos=1), 1, 1)
+    moved = RetainedRecord(
+        PublishRecord("sensors/moved/temp", b'{"celsius": 1}', "c", qos=1, retain=True), 1, 1
+    )
     updates += RetainedRecord(PublishRecord(moved.topic, b'{"celsius": 9000}'), 0, 9_000), moved
     for update in updates:
         view.take(update, now_ms)
@@ -77,7 +81,7 @@ def test_a_job_that_starts_after_the_births_resolves_aliases(spark, broker, reta
         broker.flush()
 
     def values(rows):
-        return [(row.name, row.value_long) for row in sorted(rows, key=lambda row: row.value_long)]
+        return [(row.name, row.value_long) for row in sorted(rows, key=lambda row: row.value_long or 0)]
 
     certify(node.birth({"speed": ("INT32", 0)}), node.birth({"level": ("INT32", 0)}, "tank"))
     names = {"mqtt": mqtt, "spark": spark, "kafka": broker.bootstrap}
@@ -92,4 +96,4 @@ def test_a_job_that_starts_after_the_births_resolves_aliases(spark, broker, reta
     batch = mqtt.sparkplug_metrics(
         mqtt.read(spark, "spBv1.0/#", kafka=broker.bootstrap), births=names["births"]
     )
-    assert values(batch.collect()) == [(None, 1), ("level", 2), ("torque", 3), ("torque", 4)]
+    assert values(batch.collect()) == [(None, None), ("level", 2), ("torque", 3), ("torque", 4)]

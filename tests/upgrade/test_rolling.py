@@ -26,7 +26,7 @@ from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.settings_log import SettingsLog
 from tests.live.peers import eventually
-from tests.upgrade.release import FIFTH, FOURTH, LATEST, SECOND, Release
+from tests.upgrade.release import FIFTH, LATEST, Release
 from tests.upgrade.sessions import (
     QUEUED,
     SETTINGS,
@@ -183,9 +183,7 @@ def listed_kinds(kafka):
     return {one.headers()[-1][0] for one in records if len(clients_of(one.key().decode())) > 1}
 
 
-@pytest.mark.parametrize(
-    "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FIFTH, FOURTH, SECOND))]
-)
+@pytest.mark.parametrize("commit", [LATEST, pytest.param(FIFTH, marks=pytest.mark.long)])
 async def test_a_rolling_upgrade_loses_nothing(tmp_path, commit):
     release = Release(commit, tmp_path / "release", SETTINGS)
     edge = MqttAddress("edge1", LOOPBACK, *free_ports(1))

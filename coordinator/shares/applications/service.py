@@ -23,7 +23,6 @@ from coordinator.context import CoordinatorContext
 from coordinator.services import Answer, Peer
 from coordinator.shares.applications.dispatcher import GroupDispatcher
 from coordinator.shares.applications.members import Member, Members
-from coordinator.shares.applications.requeue import Requeues
 from coordinator.shares.applications.start_offsets import StartOffsets
 from coordinator.subscriptions.groups import ShareGroups
 from telemetry.health import Failure
@@ -58,7 +57,6 @@ class ApplicationShares:
         self._context = context
         self._groups = groups
         self._offsets = StartOffsets(context.kafka, context.topics)
-        Requeues(context, self._offsets)
         self._loop = asyncio.get_running_loop()
         self._edges: defaultdict[Peer, _Edge] = defaultdict(_Edge)
         self._members: dict[str, Members] = {}

@@ -55,12 +55,7 @@ class Feeds(Generic[FeedT]):
         find = partial(self._local.counting, connection)
         return Sender(connection, log_name, self._counters, find, self._memory.writes, self._memory.decoder)
 
-    def _requeuing(
-        self, connection: Connection, declined: Callable[[Sequence[Message]], None]
-    ) -> Requeuing | None:
-        """None if the session's owner is too old for it. A client then still gets what a group has queued for it."""
-        if connection.handle is not None and not connection.handle.may_decline:
-            return None
+    def _requeuing(self, connection: Connection, declined: Callable[[Sequence[Message]], None]) -> Requeuing:
         holds = partial(self._local.holds, connection)
         requeuing = self._requeuings[connection] = Requeuing(connection, self._events, holds, declined)
         return requeuing

@@ -35,10 +35,9 @@ async def check_cluster(config: GatewayConfig, cluster: ClusterInfo, link: Link)
             f"NETTY_MAX_PAYLOAD_SIZE={size} exceeds the cluster's limit of {cluster.max_packet_size}. Lower it, "
             f"or run `sluicemq topics repair --max-packet-size {size}` and restart the coordinators."
         )
-    if cluster.checks_settings:
-        checked = await ask(link, CheckSettings(client_type_settings(config), config.database is not None))
-        if checked.conflict is not None:
-            raise GatewayError(checked.conflict)
+    checked = await ask(link, CheckSettings(client_type_settings(config), config.database is not None))
+    if checked.conflict is not None:
+        raise GatewayError(checked.conflict)
 
 
 def duplicate_node(config: GatewayConfig, other: str) -> DuplicateNodeError:

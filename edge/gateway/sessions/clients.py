@@ -181,7 +181,6 @@ class Clients:
         handle.enter(Phase.CONNECTED)
         handle.session_present = answer.session_present
         handle.packet_ids = answer.packet_ids
-        handle.may_decline = answer.may_decline
         handle.is_taken_over = answer.is_taken_over
         handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()

@@ -9,9 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Container, Mapping
-from functools import partial
 
-from contracts.link.leases import ClusterInfo, DescribeCluster
 from contracts.link.messages import CoordinatorChanged
 from contracts.link.port import Link
 from contracts.link.subscriptions import CheckSubscriptions, SubscriptionsContradicted, key_batches
@@ -38,16 +36,12 @@ class SubscriptionChecker:
         connections: ConnectionRegistry,
         local: LocalSubscriptions[Connection],
         renew: Callable[[Connection, str], None],
-        *,
-        can_compare: bool,
     ) -> None:
         """`renew` gets each contradicted filter of a connected client, which may no longer hold it."""
         self._link = link
         self._connections = connections
         self._local = local
         self._renew = renew
-        self.can_compare = can_compare
-        """Whether `compare` is worth its round trip. An older coordinator makes every record count as different."""
         self._expected: dict[bytes, int] = {}
         self._waiting: list[Compared] = []
         self._checking: asyncio.Task[None] | None = None
@@ -78,15 +72,15 @@ class SubscriptionChecker:
             for done in waiting:  # separately: each runs a client's packets, and may fail (I10)
                 loop.call_soon(done, differing)
 
-        def answered(keys: list[bytes], answer: SubscriptionsContradicted) -> None:
-            differing.update(answer.keys if answer.is_compared else keys)
+        def answered(answer: SubscriptionsContradicted) -> None:
+            differing.update(answer.keys)
             queries.done()
 
         queries = PendingWrites(finished)
         for keys in key_batches(expected):
             queries.add()
             query = CheckSubscriptions(keys, tuple(expected[key] for key in keys))
-            self._link.ask(query, partial(answered, keys))
+            self._link.ask(query, answered)
         queries.done()
 
     def _contradicted(self, event: SubscriptionsContradicted) -> None:
@@ -96,11 +90,7 @@ class SubscriptionChecker:
 
     def _restart(self, _: CoordinatorChanged) -> None:
         self.stop()
-        self._link.ask(DescribeCluster(), self._described)
         self._checking = watched(asyncio.create_task(self._check_all()))
-
-    def _described(self, cluster: ClusterInfo) -> None:
-        self.can_compare = cluster.compares_subscriptions
 
     async def _check_all(self) -> None:
         keys = (

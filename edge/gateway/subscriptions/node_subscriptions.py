@@ -79,9 +79,7 @@ class NodeSubscriptions:
             self._transitions,
             context.counters,
         )
-        self._checker = SubscriptionChecker(
-            link, connections, local, self._renew, can_compare=context.compares_subscriptions
-        )
+        self._checker = SubscriptionChecker(link, connections, local, self._renew)
 
     async def remove_leftovers(self) -> None:
         """Discard the messages and clean-session subscriptions of earlier incarnations. Await it before listening."""
@@ -154,10 +152,8 @@ class NodeSubscriptions:
                 self._registry.add(connection, stored[filter])
                 if is_exclusive(filter):
                     self._exclusive.claim_again(connection, filter)
-                elif is_rerouted or is_group(filter) or not self._checker.can_compare:
-                    self._rewrite(
-                        connection, stored[filter], writes
-                    )  # a share group's member is marked online
+                elif is_rerouted or is_group(filter):  # a share group's member is marked online
+                    self._rewrite(connection, stored[filter], writes)
                 else:
                     unchanged.append(stored[filter])
             if unchanged and connection.core.state is not State.CLOSED:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contracts.session_event import APPLICATION, DEVICE
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
 from coordinator.subscriptions.groups import Member, ShareGroups
 
@@ -43,4 +44,5 @@ def test_only_members_of_the_same_kind_can_take_over() -> None:
     for device, application, expected in (("a", "x", False), ("b", "y", True)):
         groups.put(record(device, online=False))
         groups.put(SubscriptionRecord(application, "a/+", "n", 1, "g", kind=APPLICATION_KIND, target="a.slw"))
-        assert [groups.has_others(client_id, G) for client_id in "ax"] == [expected] * 2
+        assert groups.has_taker("x", G, APPLICATION) == expected
+        assert not groups.has_taker("a", G, DEVICE)  # the other is offline

@@ -26,9 +26,9 @@ class Member:
             self.world.append(b"c", b"job %d" % at, message_headers((SOURCES, at), qos, filter=group))
         return [b"job %d" % at for at in offsets]
 
-    async def connect(self, *groups, sent=(), may_decline=True):
+    async def connect(self, *groups, sent=()):
         self.edge.open(receive_maximum=2)
-        self.edge.client.handle = SessionHandle("c", may_decline=may_decline)
+        self.edge.client.handle = SessionHandle("c")
         for group in groups:
             self.edge.local.add(self.edge.client, group, Subscription(2))
         self.edge.devices.attach(self.edge.client, sent)
@@ -80,12 +80,6 @@ async def test_the_member_gets_what_cannot_be_declined(member):
     jobs = member.assign(5)
     await member.connect()
     assert await member.edge.drain() == jobs
-
-
-async def test_nothing_is_declined_to_an_owner_that_would_skip_it(member):
-    jobs = member.assign(5)
-    await member.connect(may_decline=False)
-    assert (await member.edge.drain(), member.edge.declined) == (jobs, [])
 
 
 @pytest.mark.parametrize("is_drained", [False, True])

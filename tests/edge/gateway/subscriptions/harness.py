@@ -4,10 +4,8 @@ import asyncio
 from types import SimpleNamespace
 
 from configuration.sections.limits import LimitSection
-from contracts.link.leases import ClusterInfo, DescribeCluster
 from contracts.link.port import Result
 from contracts.link.publishing import GetPublishEnds, PublishEnds
-from contracts.link.subscriptions import CheckSubscriptions
 from contracts.subscription_record import SubscriptionRecord, decode, decode_key, encode_key, encode_value
 from coordinator.services import Services
 from coordinator.subscriptions.requests import SubscriptionRequests
@@ -74,22 +72,13 @@ class FakeCoordinator:
         self.state, self.ends = SubscriptionState(Counters()), ()
         self.restart()
 
-    def restart(self, *, is_older=False):
+    def restart(self):
         self.services, self.is_behind, self.waiting = Services(), False, []
         self._requests = SubscriptionRequests(self.services, self, self.state, self._when_current)
         self.services.on_query(
             GetPublishEnds,
             lambda _peer, _query, answer: self._when_current(lambda: answer(PublishEnds(self.ends))),
         )
-        cluster = ClusterInfo(True, 1, False, compares_subscriptions=not is_older)
-        self.services.on_query(DescribeCluster, lambda _peer, _query, answer: answer(cluster))
-        if is_older:  # decoding skips the fields that it does not know
-            self.services.on_query(
-                CheckSubscriptions,
-                lambda peer, query, answer: self._requests._check_subscriptions(
-                    peer, CheckSubscriptions(query.keys), answer
-                ),
-            )
 
     def append(self, _log, key, value, done):
         self.apply(key, value)
@@ -158,7 +147,7 @@ def edge_context(link, *, exclusive, **limits):
         exclusive_subscriptions=exclusive,
         **dict(LimitSection(**limits)),
     )
-    return SimpleNamespace(config=config, link=link, counters=Counters(), compares_subscriptions=True)
+    return SimpleNamespace(config=config, link=link, counters=Counters())
 
 
 class Harness:
@@ -185,8 +174,8 @@ class Harness:
     def unsubscribe(self, client, *filters):
         self.subscribing.unsubscribe(client, UnsubscribeReceived(packets.Unsubscribe(8, filters)))
 
-    async def change_coordinator(self, *, is_older=False):
-        self.coordinator.restart(is_older=is_older)
+    async def change_coordinator(self):
+        self.coordinator.restart()
         self.log.change_coordinator(self.coordinator.services)
         await idle()
 

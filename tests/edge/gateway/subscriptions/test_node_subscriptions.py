@@ -110,23 +110,6 @@ async def test_a_connection_that_ends_during_the_comparison_writes_nothing() -> 
     assert harness.log.records == []
 
 
-@pytest.mark.parametrize("is_asking", [False, True], ids=["before", "during the comparison"])
-async def test_all_is_rewritten_when_an_older_coordinator_takes_over(is_asking: bool) -> None:
-    harness = logged()
-    harness.coordinator.is_behind = True
-    if is_asking:
-        done = resume(harness, FakeClient(".*"))
-        await idle()
-    await harness.change_coordinator(is_older=True)
-    if not is_asking:
-        done = resume(harness, FakeClient(".*"))
-    assert (done, len(harness.log.records)) == (["resumed"], 2)
-    await harness.change_coordinator()
-    done = resume(harness, FakeClient(".*"))
-    await idle()
-    assert (done, len(harness.log.records)) == (["resumed"], 2)
-
-
 async def test_a_malformed_comparison_does_not_reach_the_barrier() -> None:
     harness = Harness()
     harness.coordinator.is_behind = True
