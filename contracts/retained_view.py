@@ -191,7 +191,8 @@ class RetainedView:
             message.protocol, message.properties, record.partition, record.offset, sequence, expires_at, *position,
             self._last_read, size,
         )  # fmt: skip
-        self.charged_messages += held.size > 0
+        if held.size:
+            self.charged_messages += 1
         self.charged_bytes += held.size
         if held.client_id.startswith(TENANT_ID_PREFIX):
             self._charge_tenant(held, 1)

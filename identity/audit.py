@@ -25,9 +25,8 @@ _LONGEST = 1_000
 _SUMMARY = "summary"
 """Stored among the details, where earlier releases show and search it too. It is a list of one sentence, which
 tells it from a query parameter of this name in their entries."""
-_FIRST_WORDS = re.compile(
-    rf"(?s).{{0,{_LONGEST}}}\S*"
-)  # whole words: a URL cut before its @ would keep its login
+# Whole words: a URL cut before its @ would keep its login.
+_FIRST_WORDS = re.compile(rf"(?s).{{0,{_LONGEST}}}\S*")
 _AFTER_SCHEME = re.compile(r"(?<=://)\S+")
 
 

@@ -89,9 +89,8 @@ def is_password(password: bytes, password_hash: str) -> bool:
     if mosquitto := MosquittoHash.parse(password_hash):
         if mosquitto.matches(password):
             return True
-        verify_dummy_hash(
-            password
-        )  # these hashes are fast, and a quick rejection would reveal that the user exists
+        # These hashes are fast, and a quick rejection would reveal that the user exists.
+        verify_dummy_hash(password)
         return False
     if _BCRYPT.fullmatch(password_hash):
         return bcrypt.checkpw(password[:_BCRYPT_PASSWORD_BYTES], password_hash.encode())

@@ -14,13 +14,11 @@ from identity.filter_rules import DENY, FILTER, split_rule
 from identity.patterns import FOREIGN_PLACEHOLDER, has_inner_anchor, placeholder_hint
 
 _MQTT_WILDCARD = re.compile(r"(?:^|/)(?:#$|\+(?:/|$))")
-_FOREIGN_WILDCARD = re.compile(
-    r"\*|\[\^|\.\+|\\[dwS.]|\A\^|\$\Z|/>\Z"
-)  # of a glob, a regular expression or NATS
+# The wildcards of a glob, a regular expression or NATS.
+_FOREIGN_WILDCARD = re.compile(r"\*|\[\^|\.\+|\\[dwS.]|\A\^|\$\Z|/>\Z")
 _FILTER_LIST = re.compile(r"[,;|]|/.*\s.*/")
-_PATTERN_LIST = re.compile(
-    r"\[[^\]]*\]|\{[^}]*\}|\\.|([,;])"
-)  # the group: outside classes, counts and escapes
+# Its group is a separator outside classes, counts and escapes.
+_PATTERN_LIST = re.compile(r"\[[^\]]*\]|\{[^}]*\}|\\.|([,;])")
 _KEYWORD = re.compile(r"!|(?:topic|pattern|deny|read|write|readwrite)[\s:]", re.IGNORECASE)
 _QUOTES = tuple("\"'`\u2018\u2019\u201c\u201d")
 

@@ -214,9 +214,8 @@ class Supervisor:
                     raise writer.failure from None
                 raise
             finally:
-                with contextlib.suppress(
-                    Py4JError, ConnectionError
-                ):  # If the JVM has exited, the query has already stopped.
+                # If the JVM has exited, the query has already stopped.
+                with contextlib.suppress(Py4JError, ConnectionError):
                     query.stop()
 
     def _count_deleted(self, positions: Mapping[int, int | None]) -> None:

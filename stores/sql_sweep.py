@@ -58,9 +58,8 @@ def _is_unused(partition: int, digests: Sequence[str]) -> ColumnElement[bool]:
     is_unused = (BODIES.c.kafka_partition == partition) & BODIES.c.digest.in_(digests)
     for digest in (MESSAGES.c.headers_digest, MESSAGES.c.value_digest):
         users = select(digest).where(digest == BODIES.c.digest, MESSAGES.c.kafka_partition == partition)
-        is_unused &= (
-            users.limit(1).scalar_subquery().is_(None)
-        )  # NOT EXISTS could become a scan of all messages
+        # NOT EXISTS could become a scan of all messages.
+        is_unused &= users.limit(1).scalar_subquery().is_(None)
     return is_unused
 
 

@@ -1,4 +1,14 @@
-"""One connected client at its forwarder: the messages that its edge does not have yet. No I/O."""
+"""One connected client at its forwarder: the messages that its edge does not have yet. No I/O.
+
+A returning device must get its stored backlog and then the live messages, each once and in order (I6). Reading the
+backlog takes a while, and the log does not stand still meanwhile. That handover from reading to following is this
+module's problem, and it recurs whenever a slow client has fallen behind.
+
+For example, the forwarder has reached offset 100 when `pump` returns. `hold` sets live records aside from then on, and
+the loader reads all of pump's records before 100. Meanwhile its messages 103 and 107 pass, and are held. `loaded`
+queues the backlog, then the held two, and from there the attachment follows the log. If more had arrived than it may
+hold, it would have dropped them all, and read the log again from offset 100: a read costs time, but never a message.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +57,8 @@ class Attachment:
         self.sent = attach.sent
         self.most_unknown = min(attach.most_unknown, _MAX_MESSAGES)
         self.max_messages = min(attach.max_messages, _MAX_MESSAGES)
-        self.byte_credit = self._message_credit = 0
+        self.byte_credit = 0
+        self._message_credit = 0
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
         self._counts_memory = attach.counts_memory
         self._reads_lists = attach.payload_cache > 0
@@ -66,9 +77,14 @@ class Attachment:
         self._log_start = 0
         """Retention has deleted the log before this offset, so only the store has those messages."""
         self._held: list[tuple[Message | Event, int | None]] | None = None
-        self._bytes = self._held_bytes = self._cleared = 0
+        """The live records since `hold`. None if it holds none, or has had to drop them."""
+        self._bytes = 0
+        self._held_bytes = 0
+        self._cleared = 0
+        """The session's queue was cleared up to this offset."""
         self._summary: BacklogSummary | None = None
         self._is_following = False
+        """Whether it has every record up to the cursor, so that it can take the live ones."""
         if resume is not None and (rest := range(resume.next_offset, resume.backlog_end)):
             if (offsets := decode_offsets(resume.backlog, rest)) is None:
                 self.is_reading = True
@@ -80,6 +96,17 @@ class Attachment:
     def can_send(self) -> bool:
         """Whether `delivery` would contain a message."""
         return bool(self._queue) and self._message_credit > 0 and self.byte_credit > 0
+
+    def check(self) -> None:
+        """Assert what its state must satisfy. The simulation calls it after each record and delivery."""
+        offsets = list(self._queue)
+        assert offsets == sorted(offsets), "messages are queued in the log's order"
+        if offsets and self._unread:
+            assert offsets[-1] < self._unread.min(), "no message overtakes an unread one"
+        queued_bytes = sum(message.memory_bytes for message, _ in self._queue.values())
+        assert self._bytes == queued_bytes, "the budget is charged for what is queued"
+        assert self._held is not None or not self._held_bytes, "dropped records are not charged"
+        assert self._deferred is None or not offsets, "a list's queue is followed only with an empty queue"
 
     def close(self) -> None:
         """Free its memory, and end its reads."""
@@ -140,7 +167,8 @@ class Attachment:
             self.backlog_end = end
             self._deduplication = dict(backlog.deduplication)
         wanted = range(max(self.next_offset, self._cleared), self.backlog_end)
-        offsets = self._unread = BitMap64([at for at in (*backlog.offsets, *trimmed) if at in wanted])
+        offsets = BitMap64([at for at in (*backlog.offsets, *trimmed) if at in wanted])
+        self._unread = offsets
         self._summary = BacklogSummary(
             last_offset=offsets.max() if offsets else -1,
             received=sorted(at for at in backlog.received if at in wanted),
@@ -309,8 +337,10 @@ class Attachment:
                 return
             self._queue[message.offset] = message, at_ms
             self._shared.add(message)
+            steps_before = self._bytes // RESERVED_BYTES
             self._bytes += size
-            if self._bytes % RESERVED_BYTES < size:  # once for each `RESERVED_BYTES` that the queue grows
+            # The budget is charged in steps, not for each message.
+            if self._bytes // RESERVED_BYTES > steps_before:
                 self._charge()
 
     def _apply(self, event: Event) -> bool:

@@ -1,4 +1,14 @@
-"""Loads the backlogs of attached clients: the store, then the log up to the cursor. It never waits for the sink."""
+"""Loads the backlogs of attached clients: the store, then the log up to the cursor. It never waits for the sink.
+
+The store is a copy of the log that the sink writes, so it is always somewhat behind. Alone, it would lack the newest
+messages, and still have those that the client has just acknowledged.
+
+For example, the sink has stored the log up to offset 90, and the store has message 85 for `pump`. At offset 95, pump's
+last connection acknowledged 85, and offset 98 is a new message. The loader first lets the cursor reach the log's end,
+100, because all acknowledgements of earlier connections precede that. It then reads the store together with its
+position, 90, and applies pump's records from 90 to 100 itself. The backlog is message 98 alone. Without the log's part,
+98 would be lost and 85 repeated, which QoS 2 forbids.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +103,7 @@ class BacklogLoader:
         loop = asyncio.get_running_loop()
         partition = self._cursor.partition
         thread = self._ranges.thread
-        # The acknowledgements of earlier connections precede this offset (I5).
+        # The acknowledgements of earlier connections precede this offset. Missing one would repeat its message (I5).
         await self._cursor.reach(await loop.run_in_executor(thread, self._ranges.end, partition))
         end = self._cursor.position
         for attachment in attachments:

@@ -1,4 +1,14 @@
-"""The intake as a member of its consumer group, which shares the inbox's partitions and with them the edges."""
+"""The intake as a member of its consumer group, which shares the inbox's partitions and with them the edges.
+
+An edge writes everything to its own uplink topic, and one coordinator moves those records to the cluster's topics. When
+that coordinator dies, another must go on without losing or repeating a record, and without taking the edge for lost.
+
+For example, co1 has published the records of edge1 up to offset 500, and dies with 501 to 520 in an open transaction.
+The records, the edge's results and its position commit together, so none of the twenty has taken effect. co2 loads the
+position, tells the edge that it serves it under a new epoch, and reads from 501. The edge's lease starts afresh on
+co2's clock. It expires only if Kafka confirms that the uplink has no unread record, so neither a coordinator's
+backlog nor an outage of Kafka publishes the wills of a healthy edge's clients.
+"""
 
 from __future__ import annotations
 
@@ -193,7 +203,11 @@ class Intake(GroupRole[IntakePartition]):
         # An unavailable topic would fail the transaction of all edges (I11). Such an edge waits, for one lease.
         written = self._commits.answer_topics(uplink)
         effects = Effects(can_answer=not self._context.destinations.unavailable(written))
-        since = uplink.unanswerable_since = None if effects.can_answer else uplink.unanswerable_since or now
+        if effects.can_answer:
+            uplink.unanswerable_since = None
+        elif uplink.unanswerable_since is None:
+            uplink.unanswerable_since = now
+        since = uplink.unanswerable_since
         if since is not None and (now - since) * 1_000 < uplink.state.lease_ms and not expires:
             self._reader.pause(uplink, _RETRY)
             return None

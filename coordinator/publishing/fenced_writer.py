@@ -120,9 +120,8 @@ class FencedWriter:
         def attempt() -> Results | None:
             try:
                 return step()
-            except (
-                Exception
-            ) as error:  # in the thread: its traceback holds the producer, whose destructor blocks
+            except Exception as error:
+                # It is handled in this thread, because its traceback holds the producer, whose destructor blocks.
                 self._stalls.failed([_SUBJECT], "cannot complete a Kafka transaction", error)
                 return None
 

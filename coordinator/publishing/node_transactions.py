@@ -124,9 +124,8 @@ class NodeTransactions:
         self._producer = None
         producer = fencing_producer(kafka, name, timeout_ms=timeout_ms, is_cancelled=self._is_stopping)
         for topic in (topics.publishes, topics.session_requests, topics.retained):
-            producer.list_topics(
-                topic, self._context.round_trip.request_seconds
-            )  # or the first message waits
+            # Look the topic up now, so that the first message need not wait for that.
+            producer.list_topics(topic, self._context.round_trip.request_seconds)
         reader = RangeReader(kafka, is_cancelled=self._is_stopping)
         self.superseded = self._read_disconnects(reader)
         results = self._outcome(reader)

@@ -1,7 +1,14 @@
 """Decides which gateways are lost, from the members of the owners' consumer group. Pure.
 
-Each coordinator is a member under the client id `<node>:<incarnation>`. A missing member counts only while Kafka is
-healthy: when a broker fails, healthy gateways drop out too and need some time to rejoin (I8).
+A lost gateway's clients must have their wills published and their sessions released. Doing that to a healthy gateway
+would announce the death of thousands of connected devices (I8). Each coordinator is a member of the group under the
+client id `<node>:<incarnation>`, so a missing member is the sign of a loss. But it is not proof.
+
+For example, the broker that coordinates the group fails. gw1 and gw2 both drop out; gw1 finds the new coordinator after
+two seconds, and gw2, whose request hangs until it times out, after twelve. For ten seconds gw1 sees a group without
+gw2. It has also seen its own absence and a new coordinator, though, so it trusts no absence for `RECOVERY` seconds.
+
+A node that is back with another incarnation needs no such patience: its old process has certainly ended.
 """
 
 from __future__ import annotations
@@ -15,9 +22,8 @@ GRACE = 1.0
 """Seconds between Kafka dropping a gateway and its loss."""
 RECOVERY = 30.0
 """Seconds after the last sign of Kafka trouble in which no node is lost: three request timeouts and a join."""
-_REJOIN = (
-    20  # round trips; a slow Kafka extends both limits by the time that a healthy gateway needs to return
-)
+_REJOIN = 20
+"""Round trips. A slow Kafka extends both limits by the time that a healthy gateway needs to return."""
 
 
 class AbsenceTracker:

@@ -1,5 +1,14 @@
 """Ownership of one partition's sessions: a pure state machine, `apply(event) -> effects`.
 
+MQTT allows one connection for a client id, but a device can reconnect to any node while its old connection still looks
+alive. So one owner decides for each client id, from the order of events in one Kafka partition.
+
+For example, `pump` is connected to gw1, loses its radio link, and connects to gw2. If gw2 accepted it at once, gw1
+could still write an acknowledgement for it, or send it a QoS 2 message that gw2 sends too. So gw2's request waits, and
+the owner asks gw1 to disconnect. gw1 makes its last acknowledgements durable and reports the end, with what it had
+sent. Only then is gw2 granted the session, which continues exactly there. If gw1 never answers, its loss takes the
+place of its report (membership.py).
+
 A session is in one of three states, or there is none:
 
     (none) ──connect──► CONNECTED ──ended──► OFFLINE ──connect──► CONNECTED
@@ -183,6 +192,17 @@ class Ownership:
     def will_bytes(self) -> int:
         """What its wills count towards their quota."""
         return self._wills.size
+
+    def check(self) -> None:
+        """Assert that the indexes agree with the sessions. The simulation calls it after each event."""
+        for process, client_ids in self._held.items():
+            assert client_ids, "a process without connections is forgotten"
+            for session in map(self._sessions.__getitem__, client_ids):
+                assert session.state != OFFLINE, "no process holds an offline session"
+                assert (session.node, session.boot) == process, "a session has one holder"
+        for client_id in self._waiting:
+            assert self._sessions[client_id].pending is not None, "a waiting client has a pending connection"
+        assert 0 <= self._applications <= len(self._sessions), "each application has a session"
 
     # what was stored
 

@@ -225,9 +225,8 @@ class Dispatcher(GroupRole[DispatchedPartition]):
             partition.written()
             parked = [write for write in writes if isinstance(write, Park)]
             partition.remember(parked)
-            partition.due.update(
-                write.message.group for write in parked
-            )  # their members may have changed already
+            # The members of these groups may have changed already.
+            partition.due.update(write.message.group for write in parked)
             counters.shared_parked += len(parked)
             delivered += sum(isinstance(write, Deliver) for write in writes)
             counters.drop_shared("no_member", partition.dispatch.take_dropped())

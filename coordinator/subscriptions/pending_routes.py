@@ -1,4 +1,14 @@
-"""Routes that the router's table may not have yet, so publishes must carry them in a header (I2). No I/O.
+"""Routes that the router's table may not have yet, so publishes must carry them in a header. No I/O.
+
+A message that is published after a SUBACK must reach that subscription (I2). But the router joins messages with a
+snapshot of the subscriptions, which it renews only at a rollover, seconds later. Holding the SUBACK so long is no
+option.
+
+For example, a client on gw1 subscribes to `alarms/#`, at offset 41 of the subscription log. The router's table ends at
+offset 40. A device on gw2 now publishes `alarms/fire`. Its coordinator has read offset 41 before it writes that
+message, finds the route here, and adds it to the record's `routes` header. The router follows the header as well as its
+table. Once the router has proved that its table includes offset 41, the route is pruned, and messages need no header
+again.
 
 A route to one client ends with its subscription. A route to a node stays until it is pruned, because other clients
 there may need it; at worst, the node drops a record.
@@ -57,7 +67,8 @@ class PendingRoutes:
         """Called whenever a message has to wait, or go on waiting, for its routes to be pruned."""
         self._positions: dict[int, int] = {}
         self._version: Headers = []
-        self._count = self._system_filters = 0
+        self._count = 0
+        self._system_filters = 0
         self.system_version: Sequence[tuple[str, bytes]] | None = ()
         """`version(1)` at the last `snapshot`; None if a route could match a presence message. For any thread."""
 
@@ -68,6 +79,15 @@ class PendingRoutes:
     def adds_headers(self) -> bool:
         """False while neither `header` nor `version` has anything for any message, which is most of the time."""
         return bool(self._targets or self.bypassing)
+
+    def check(self) -> None:
+        """Assert that the indexes agree with the routes. The simulation calls it between records."""
+        target_sets = [nodes for kinds in self._targets.values() for nodes in kinds.values()]
+        assert all(self._targets.values()), "a filter without routes is forgotten"
+        assert self._count == sum(map(len, target_sets)), "each route is counted once"
+        assert self._rows.keys() <= self._targets.keys(), "no encoded route outlives its filter"
+        shapes = Counter(shape for shape in map(shape_of, self._targets) if shape)
+        assert self._shapes == shapes, "a filter whose shape is missing would never match"
 
     def add(self, partition: int, offset: int, filter: str, node: str, kind: str = NODE) -> None:
         """Keep a route read at this position; within a partition offsets do not descend.
@@ -83,11 +103,13 @@ class PendingRoutes:
         targets = self._targets.get(filter)
         if targets is None:
             targets = self._targets[filter] = {}
-            self._system_filters += filter.startswith(_SYSTEM_ROOTS)
+            if filter.startswith(_SYSTEM_ROOTS):
+                self._system_filters += 1
             if shape := shape_of(filter):
                 self._shapes[shape] += 1
         nodes = targets.setdefault(kind, {})
-        self._count += node not in nodes
+        if node not in nodes:
+            self._count += 1
         nodes[node] = offset
         self._by_age.setdefault(partition, deque()).append((offset, filter, (kind, node)))
 
@@ -206,7 +228,8 @@ class PendingRoutes:
         if targets:
             return
         del self._targets[filter]
-        self._system_filters -= filter.startswith(_SYSTEM_ROOTS)
+        if filter.startswith(_SYSTEM_ROOTS):
+            self._system_filters -= 1
         if shape := shape_of(filter):
             self._shapes[shape] -= 1
             if not self._shapes[shape]:

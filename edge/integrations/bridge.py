@@ -34,9 +34,8 @@ from sluicemq.formats.topics import parse_share
 from telemetry.integrations import RUNNING, IntegrationStats
 
 _CATCH_UP_SECONDS = 30.0
-_OUTBOUND_EXPIRY = (
-    7 * 86_400
-)  # seconds; such a session holds nothing, but shows whether the broker has lost its state
+# In seconds. Such a session holds nothing, but shows whether the broker has lost its state.
+_OUTBOUND_EXPIRY = 7 * 86_400
 _LONGEST_RESTORE_PAUSE = 3_600  # seconds
 _UP, _DOWN = b"1", b"0"
 _UNKNOWN_PROTOCOL = (

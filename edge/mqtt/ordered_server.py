@@ -75,7 +75,8 @@ class DeferredChanges:
         """Whether the packet with this first byte must wait."""
         kind = first >> 4
         qos = first >> 1 & 3
-        return self.holds_qos2 and (kind == PacketType.PUBREL or (kind == PacketType.PUBLISH and qos == 2))
+        is_of_qos_2 = kind == PacketType.PUBREL or (kind == PacketType.PUBLISH and qos == 2)
+        return self.holds_qos2 and is_of_qos_2
 
 
 class OrderedServerConnection(ServerConnection):

@@ -77,9 +77,8 @@ def _check_flags(flags: int, version: ProtocolVersion) -> None:
     if flags & _RESERVED:
         raise malformed("the reserved flag of CONNECT is set")  # [MQTT-3.1.2-3]
     if not flags & _WILL and flags & (0x18 | _WILL_RETAIN):
-        raise malformed(
-            "CONNECT has a will QoS or will retain, but no will"
-        )  # [MQTT-3.1.2-11], [MQTT-3.1.2-13]
+        # [MQTT-3.1.2-11], [MQTT-3.1.2-13].
+        raise malformed("CONNECT has a will QoS or will retain, but no will")
     if version is not V5 and flags & _PASSWORD and not flags & _USER_NAME:
         raise malformed("a password needs a user name")  # [MQTT-3.1.2-22] of 3.1.1; v5 allows it
 

@@ -113,9 +113,8 @@ class ServerConnection(Connection):
     def deadline(self) -> float | None:
         """When to call ``handle_timeout``, on the clock of ``now``; None for never. Changes with every call."""
         if self.state is State.CONNECTED:
-            return (
-                self._last_packet_at + 1.5 * self._keep_alive if self._keep_alive else None
-            )  # [MQTT-3.1.2-22]
+            # [MQTT-3.1.2-22].
+            return self._last_packet_at + 1.5 * self._keep_alive if self._keep_alive else None
         if self.state in (State.AWAITING_CONNECT, State.AUTHENTICATING) and self._deadline_from is not None:
             return self._deadline_from + self.limits.connect_timeout
         return None
@@ -267,9 +266,8 @@ class ServerConnection(Connection):
     def _on_auth(self, packet: Auth) -> None:
         method = packet.properties.authentication_method
         if self._authentication_method is None or method != self._authentication_method:
-            raise violation(
-                "the authentication method of AUTH differs from that of CONNECT"
-            )  # [MQTT-4.12.0-5], [MQTT-4.12.1-1]
+            # [MQTT-4.12.0-5], [MQTT-4.12.1-1].
+            raise violation("the authentication method of AUTH differs from that of CONNECT")
         is_open = self.state is State.CONNECTED
         if packet.reason_code == ReasonCode.SUCCESS or (
             packet.reason_code == ReasonCode.RE_AUTHENTICATE and not is_open
@@ -280,9 +278,8 @@ class ServerConnection(Connection):
     def _on_disconnect(self, packet: Disconnect) -> None:
         expiry = packet.properties.session_expiry_interval
         if expiry and not self._client_expiry:
-            raise violation(
-                "DISCONNECT cannot set a Session Expiry Interval if it was 0 in CONNECT"
-            )  # section 3.14.2.2.2
+            # Section 3.14.2.2.2.
+            raise violation("DISCONNECT cannot set a Session Expiry Interval if it was 0 in CONNECT")
         was_open = self.state is State.CONNECTED
         self._events.append(DisconnectReceived(packet.reason_code, packet.properties))
         self.end_detail = "the client sent DISCONNECT"

@@ -94,9 +94,8 @@ def missing_group_acls(connection: KafkaConnection, groups: Collection[str]) -> 
     deadline = time.monotonic() + _TIMEOUT
     for group, consumer in consumers.items():
         with closing(consumer):
-            with suppress(
-                KafkaException
-            ):  # only waits for the coordinator lookup, whose denial `poll` reports
+            # Only waits for the coordinator lookup, whose denial `poll` reports.
+            with suppress(KafkaException):
                 consumer.committed([TopicPartition(group, 0)], max(deadline - time.monotonic(), 0.01))
             errors = [message.error() for message in consumer.consume(10, 0)]
         if any(error and error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED for error in errors):

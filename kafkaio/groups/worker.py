@@ -1,5 +1,14 @@
 """The consumer-group loop. Its thread only polls: loads and batches run on others, so neither costs the membership.
 
+A role, such as the sessions' owner, keeps state for each of its partitions, and Kafka may move a partition to another
+member at any time. The new member must continue from exactly what the old one has committed.
+
+For example, gw1 is in the middle of a batch for partition 3 when gw2 joins the group. gw1 delays the revocation until
+that batch and the role's last writes have ended, for at most `_HANDOVER` seconds. gw2 keeps the partition paused until
+it has loaded its state, and then reads on from the committed offset. If gw1 is frozen instead, gw2 takes over without
+it, and Kafka rejects gw1's transaction when it wakes. A failed batch may have changed the state in memory, so that
+state is never used again: the partition is loaded anew.
+
 Members are static (KIP-345). A dead coordinator is replaced only after the members' sessions have timed out, so they
 rejoin with new member ids. The instance id lets the new coordinator hand each its partitions back at once, instead of
 waiting for the old ids to expire and then rebalancing.
@@ -177,10 +186,11 @@ class _Member(Generic[State]):
         if (error := processing.exception()) is None:
             self._stalls.processed()
             return
-        # A partition that was revoked meanwhile has no state, or a newer one.
+        suspects = batch.changed or batch.states.keys()  # if the role has named none, any may be damaged
+        # A partition that was revoked meanwhile has no state, or a newer one, which the batch has not touched.
         current = assignment.states
-        changed = [n for n in batch.changed or batch.states if n in assignment]
-        failed = [n for n in changed if n not in batch.states or current.get(n) is batch.states[n]]
+        replaced = {number for number, state in batch.states.items() if current.get(number) is not state}
+        failed = [number for number in suspects if number in assignment and number not in replaced]
         self._stalls.failed(failed, "a batch failed", error)
         assignment.reload(failed)
 
@@ -211,9 +221,8 @@ class _Member(Generic[State]):
                     before = self._assignment.waiting
                     self._poll(0)
                     waiting = self._assignment.waiting
-                    if waiting >= BATCH or (
-                        waiting > before and self._assignment.waiting_bytes >= _BATCH_BYTES
-                    ):
+                    is_too_large = waiting > before and self._assignment.waiting_bytes >= _BATCH_BYTES
+                    if waiting >= BATCH or is_too_large:
                         self._assignment.pause()
                     self._assignment.advance()
                     self._assignment.update_membership()
@@ -255,9 +264,9 @@ class _Member(Generic[State]):
     def _check_joined(self) -> None:
         """After a broker has stalled, librdkafka can stay outside the group forever without reporting an error."""
         waited = time.monotonic() - self._joining_since
-        if waited < self._join_timeout or waited < self._round_trip.limit(
-            self._join_timeout, _JOIN_ROUND_TRIPS
-        ):
+        if waited < self._join_timeout:
+            return
+        if waited < self._round_trip.limit(self._join_timeout, _JOIN_ROUND_TRIPS):  # Kafka is slow
             return
         # As the same instance, it would not repeat the second half of an interrupted rebalance.
         error = KafkaNotReadyError if self._is_rebalancing else _JoinTimeoutError

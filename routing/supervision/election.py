@@ -1,5 +1,11 @@
 """Decides from the order of heartbeats in Kafka which router is active. No I/O.
 
+A standby must take over within seconds when the active router dies, but not whenever Kafka hiccups. For example, A
+routes and B stands by, and both write four heartbeats a second. If A dies, B reads six of its own heartbeats with none
+of A's between them, and claims the role. Its term is the offset at which it decided, so of two claims the later one
+wins. If Kafka stalls for ten seconds instead, B's own heartbeats do not come back either, and it counts no silence at
+all.
+
 Safety does not depend on the result, because generations may overlap (generations.py). A wrong suspicion costs about
 as much as a rollover.
 
@@ -50,7 +56,9 @@ class Election:
         self._peers: dict[str, _Peer] = {}
         self._ticks = 0
         self._steady_ticks = STEADY_TICKS
-        self._bursts = self._contest_ticks = self._cautious_until = 0
+        self._bursts = 0
+        self._contest_ticks = 0
+        self._cautious_until = 0
         self._timeout_ticks = SILENT_TICKS
         self._is_unfit = False
         self.ticked_at: float | None = None
@@ -117,14 +125,17 @@ class Election:
 
     def _tick(self, now: float) -> None:
         is_late = self.ticked_at is not None and now - self.ticked_at > LATE_SECONDS
-        self._bursts += self.ticked_at is None or now - self.ticked_at > TICK_SECONDS / 2
+        starts_burst = self.ticked_at is None or now - self.ticked_at > TICK_SECONDS / 2
+        if starts_burst:
+            self._bursts += 1
         self.ticked_at = now
         self._ticks += 1
         self._steady_ticks = 0 if is_late else self._steady_ticks + 1
         self._is_unfit = (self.is_failing or self.is_stuck) and not self.is_disturbed
         for peer in self._peers.values():
             peer.silence += 1
-            peer.timeout_ticks = GRACE_TICKS if is_late else peer.timeout_ticks
+            if is_late:
+                peer.timeout_ticks = GRACE_TICKS
         self._peers = {
             incarnation: peer
             for incarnation, peer in self._peers.items()

@@ -17,6 +17,11 @@ No loss: n wrote everything before S, and n+1 writes everything from S. No reord
 filter, n+1 writes in order from S, and the earlier records are already in the log. No duplicates: see step 4. A pending
 route that n does not know is carried in-band as long as n answers probes.
 
+For example, with one source partition: generation 7's markers are at offset 1,000, and all come back. Generation 8
+takes two seconds to start, from 1,000; by then 7 has reached 1,400. A gateway has thus seen offset 1,399 when 8 sends
+1,000 again, and drops everything up to there. From then on it takes each message from whichever generation writes it
+first.
+
 If n+1 fails before step 5, n continues, and a later rollover starts n+2 from a new proof by n.
 
 An unavailable target topic cannot be proven. Generations skip it and pass on its last proven offsets (`paused`). When

@@ -48,9 +48,8 @@ def validate_topic(topic: str) -> None:
         TopicError: It is empty, contains a wildcard or U+0000, or is longer than 65,535 bytes of UTF-8.
     """
     if "+" in topic or "#" in topic:
-        raise TopicError(
-            f"topic {_shown(topic)} contains a wildcard: publish without + and #"
-        )  # [MQTT-3.3.2-2]
+        # [MQTT-3.3.2-2].
+        raise TopicError(f"topic {_shown(topic)} contains a wildcard: publish without + and #")
     _validate_name(topic, "topic")
 
 

@@ -30,6 +30,7 @@ from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster
 from tests.simulation.faults import BACKGROUND, FAULTS, Stage
 from tests.simulation.features import APPLICATIONS_FILTER
+from tests.simulation.invariants import check_invariants
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine import system
 from tests.simulation.machine.scheduler import scheduler
@@ -164,6 +165,7 @@ def _run(scenario, cluster):
         run.violations.append(Violation(RECOVERY, "start", str(error)))
         return run
     forbid_reads(cluster)
+    check_invariants(cluster)
     filters = [MountPoint(tenant).topic(APPLICATIONS_FILTER) for tenant in run.tenants] or [
         APPLICATIONS_FILTER
     ]

@@ -181,9 +181,10 @@ class Authenticator:
         data = packet.properties.authentication_data
         answer = await self.enhanced.begin(connection, method, data, attempt)
         if answer is None:
+            # [MQTT-4.12.0-1].
             self._reject(
                 connection, attempt, ReasonCode.BAD_AUTHENTICATION_METHOD, "unsupported authentication method"
-            )  # [MQTT-4.12.0-1]
+            )
         elif isinstance(answer, Proven):
             connection.authentication_data = answer.data
             return answer.success

@@ -172,7 +172,8 @@ class ConnectQueue:
         now = time.monotonic()
         state = connection.core.state
         if state is State.CLOSED:
-            self._counters.connects_abandoned += connect.stage is _Stage.WAITING
+            if connect.stage is _Stage.WAITING:
+                self._counters.connects_abandoned += 1
             self._end(connect, now)
             return
         if connect.stage is _Stage.WAITING:

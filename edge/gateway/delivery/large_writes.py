@@ -118,9 +118,8 @@ class LargeWrites:
         for connection, state in before.items():
             if not self._waiting or self._progress(connection) != state:
                 continue
-            if (
-                connection.is_congested
-            ):  # otherwise its message has not arrived, and it claims the room again then
+            # If it is not congested, its message has not arrived yet, and it claims the room again then.
+            if connection.is_congested:
                 self._counters.disconnected_slow += 1
                 log.warning(
                     "Disconnecting client %r: it does not read, and other clients' large messages wait for its memory."

@@ -72,7 +72,7 @@ class Sender:
         self._is_writing = False
         """Whether it has begun the message of its claim."""
         self._unwritten = 0
-        self._newest = connection.last_sent = connection.last_sent or LastSent()
+        self._last_sent = connection.last_sent = connection.last_sent or LastSent()
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
         release a later message with the same id before resending it (I5)."""
@@ -283,10 +283,10 @@ class Sender:
             dup = True
         self._may_be_open = dup and qos == 2
         had_filter = message.is_copy and history is not None and history.highest_qos(message.filter) > 0
-        is_behind = bool(matching) and self._newest.is_behind(
+        is_outdated = bool(matching) and not self._last_sent.record_if_current(
             message, matching, retain=record.retain, publisher=record.client_id, had_filter=had_filter
         )
-        if is_behind and not was_sent:  # a lost node has left it out too
+        if is_outdated and not was_sent:  # a lost node has left it out too
             return None
         if self.sends_positions:
             _add_position(outgoing, message)

@@ -160,9 +160,8 @@ class SubscriptionHistory:
 
         if path in oldest_version and path.other in oldest_version:
             if not is_surely_in_log:
-                self._taken[path, route.partition].add(
-                    route.offset
-                )  # The first path to bring it delivers it.
+                # The first path to bring it delivers it.
+                self._taken[path, route.partition].add(route.offset)
             elif path is DeliveryPath.DOWNLINK:
                 return {}
         return oldest_version.get(path, {})

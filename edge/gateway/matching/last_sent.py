@@ -1,7 +1,15 @@
 """Keeps a topic's retained and live messages from going backwards in a persistent session (I9).
 
 A coordinator appends copies of retained messages to the session's log and the router appends live messages, so either
-can overtake the other. No I/O; only the most recent topics are remembered, and passed on to the next connection.
+can overtake the other.
+
+For example, `valve` has the retained value "open" when a client subscribes, and a device publishes "closed" with RETAIN
+at that moment. The router's "closed" reaches the session's log first, and the coordinator's copy of "open" second.
+Delivering both in that order would leave the client believing "open" for good. Each carries the offset at which it was
+published, so this module notices that the copy is older than what was sent, and the copy is left out. In the opposite
+race the copy is the newer one, and a live message from before it is left out.
+
+No I/O; only the most recent topics are remembered, and passed on to the next connection.
 """
 
 from __future__ import annotations
@@ -94,7 +102,7 @@ class LastSent:
         oldest = epoch_ms() - IN_TRANSIT_MS
         self._sent = {topic: sent for topic, sent in self._sent.items() if sent.at_ms > oldest}
 
-    def is_behind(
+    def record_if_current(
         self,
         message: Message,
         filters: Mapping[str, Subscription],
@@ -103,7 +111,7 @@ class LastSent:
         publisher: str = "",
         had_filter: bool = False,
     ) -> bool:
-        """Whether a message is outdated. If it is not, it is recorded as sent.
+        """Record a message as sent, unless it is outdated. Returns whether it is current.
 
         Args:
             message: A live message, or a copy of a retained one.
@@ -113,22 +121,22 @@ class LastSent:
             had_filter: Whether messages of an ended subscription to its filter can still follow.
         """
         if message.is_copy:
-            return self._is_copy_behind(message, filters[message.filter], publisher, had_filter)
+            return self._record_copy_if_current(message, filters[message.filter], publisher, had_filter)
         if not retain and message.topic not in self._sent:
-            return False
+            return True
         sent = self._entry(message.topic, message.source_partition)
         offset = message.source_offset
         # A slow publish can follow what others have published after the SUBACK.
         must_precede = retain or publisher == sent.publisher
         if must_precede and all(offset <= sent.floors.get(filter, -1) for filter in filters):
-            return True
+            return False
         if retain:
             sent.retained = max(sent.retained, offset)
             sent.at_ms = epoch_ms()
             sent.subscribes = self._subscribes
-        return False
+        return True
 
-    def _is_copy_behind(
+    def _record_copy_if_current(
         self, message: Message, subscription: Subscription, publisher: str, had_filter: bool
     ) -> bool:
         copy = decode_copy(message.source_partition, message.source_offset, message.headers)
@@ -136,20 +144,21 @@ class LastSent:
         needs_floor = may_race or (copy.is_new and had_filter)
         sent = self._sent.get(message.topic)
         if sent is None and not needs_floor:
-            return False  # a large read must not evict the topics that do race
+            return True  # a large read must not evict the topics that do race
         if sent is not None and sent.replaces(copy, message.filter):
             if (repeated := self._repeated.get(message.filter)) and not copy.is_new:
                 number, on_outdated = repeated
                 if sent.subscribes < number:
                     on_outdated(message.topic)
-            return True
+            return False
         sent = self._entry(message.topic, copy.partition)
         if needs_floor:
             sent.floors[message.filter] = copy.offset
             sent.at_ms = epoch_ms()
             sent.publisher = publisher
         # What the client received before it made this subscription does not replace the copy [MQTT-3.3.1-9].
-        return may_race and sent.retained == copy.offset
+        was_sent_live = may_race and sent.retained == copy.offset
+        return not was_sent_live
 
     def _entry(self, topic: str, partition: int) -> _Sent:
         sent = self._sent.pop(topic, None)  # reinserted, so the least recently used comes first

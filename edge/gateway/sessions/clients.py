@@ -413,7 +413,8 @@ class Clients:
         """End a superseded connection, after the packets that it has already sent (I15)."""
         connection = self._registry[handle]
         if connection.is_fenced or not connection.core.has_pending_input:
-            self._counters.takeovers += handle.phase is Phase.CONNECTED
+            if handle.phase is Phase.CONNECTED:
+                self._counters.takeovers += 1
             self.end(handle, ReasonCode.SESSION_TAKEN_OVER)
         else:
             self._counters.takeovers += not connection.core.is_draining

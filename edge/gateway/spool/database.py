@@ -86,9 +86,8 @@ class SpoolDatabase:
     def free_bytes(self) -> int:
         """How much of the disk the spool may still take."""
         with self._explained():
-            disk = shutil.disk_usage(
-                self.path
-            )  # also notices a deleted file, which SQLite would keep writing
+            # Also notices a deleted file, which SQLite would keep writing.
+            disk = shutil.disk_usage(self.path)
         return disk.free - min(_RESERVE_BYTES, disk.total // 4)
 
     def write(self, forwarded: int, batches: Sequence[Batch], notes: Mapping[str, bytes | None]) -> None:

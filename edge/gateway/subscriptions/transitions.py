@@ -116,7 +116,9 @@ class Transitions:
             if old and not new and old.qos == 2 and _may_resend(connection):
                 levels.add(0)  # so it is stored: after this node's loss, it shows that PUBRELs may be due
             # Without its subscription, a message in flight would be resent as it was published [MQTT-4.4.0-1].
-            if len(levels) > 1 or (old and (new or (old.qos == 1 and _may_resend(connection)))):
+            may_resend_qos_1 = old and not new and old.qos == 1 and _may_resend(connection)
+            is_replaced = old and new
+            if len(levels) > 1 or is_replaced or may_resend_qos_1:
                 yield from levels
             elif new and not new.qos and connection.history is not None:
                 yield 0  # as part of the previous change, it would seem to replace what that one removed

@@ -51,9 +51,8 @@ def read_tls(properties: Properties) -> Tls:
 
 
 def _read_authorities(properties: Properties) -> str | None:
-    if (
-        properties.remaining.get("ssl.ca.location") == "probe"
-    ):  # librdkafka's name for the system's certificates
+    # librdkafka's name for the system's certificates.
+    if properties.remaining.get("ssl.ca.location") == "probe":
         properties.take("ssl.ca.location")
     password = properties.take("ssl.truststore.password")
     stores = _inline_stores(properties, None, "ssl.truststore.certificates", "ssl.ca.pem")

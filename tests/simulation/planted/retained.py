@@ -85,9 +85,9 @@ FAULTS = {
         description="`LastSent` lets an older value follow a newer one in a persistent session's log.",
         edits=[
             Edit(
-                "edge.gateway.matching.last_sent:LastSent.is_behind",
+                "edge.gateway.matching.last_sent:LastSent.record_if_current",
                 "if message.is_copy:",
-                "if True:\n            return False\n        if False:",
+                "if True:\n            return True\n        if False:",
             )
         ],
         violates={Guarantee.RETAINED},

@@ -321,15 +321,17 @@ class SpoolingClients:
             return
         connection = self._registry[handle]
         core = connection.core
-        is_intact = (handle.phase is Phase.REQUESTED and not handle.is_requested) or not (
+        is_unknown_to_owner = handle.phase is Phase.REQUESTED and not handle.is_requested
+        has_lost_state = not is_unknown_to_owner and (
             handle.is_persistent
             or connection.will is not None
             or core.has_unconfirmed_changes
             or self._has_subscriptions(connection)
         )
         # A delayed publish may have waited for the quota; it is then fenced, and never acknowledged.
-        is_intact &= not any(publish.topic.startswith(DELAYED_PREFIX) for publish in connection.unconfirmed)
-        if core.state is not State.CONNECTED or core.is_draining or connection.is_fenced or not is_intact:
+        awaits_delayed = any(publish.topic.startswith(DELAYED_PREFIX) for publish in connection.unconfirmed)
+        is_ending = core.state is not State.CONNECTED or core.is_draining or connection.is_fenced
+        if is_ending or has_lost_state or awaits_delayed:
             connection.is_fenced = True
             self._clients.end(handle, ReasonCode.SERVER_BUSY)
             return

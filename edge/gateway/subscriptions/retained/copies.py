@@ -115,9 +115,8 @@ class Copies:
         kind = reading.kind(lookup)
         position = (copy.partition, copy.offset)
         if connection.history is not None and not subscription.is_newer_than(*position):
-            kind = (
-                Kind.AGAIN
-            )  # its record in the downlink proves no delivery: that may have been left to the log
+            # Its record in the downlink proves no delivery: that may have been left to the log.
+            kind = Kind.AGAIN
         others = {}
         if len(self._local.view(connection)) > 1:
             matching = self._local.counting(connection, copy.topic, lookup.filter)
@@ -157,7 +156,9 @@ class Copies:
             connection.outflow.passed()
         send = partial(self._deliver, subscription, message, qos)
         held = connection.held_messages
-        if ((held and held.hold_copy(copy.topic, *position, send)) or send()) and kind is Kind.NEW:
+        is_held = held and held.hold_copy(copy.topic, *position, send)
+        is_on_its_way = is_held or send()
+        if is_on_its_way and kind is Kind.NEW:
             self._order.sent(connection, copy.topic, *position)
         return True
 

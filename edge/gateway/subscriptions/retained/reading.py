@@ -29,9 +29,8 @@ from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.subscriptions.retained.order import Kind, LiveOrder
 from edge.mqtt.message import SHARED_BYTES, OutgoingMessage
 
-_SHARED_BYTES = (
-    2 << 20
-)  # divided among the open reads, so that many subscribers do not crowd out other answers
+# Divided among the open reads, so that many subscribers do not crowd out other answers.
+_SHARED_BYTES = 2 << 20
 _MIN_PAGE_BYTES = 8 << 10
 _MAX_FIRST_PAGES = 1_000  # per connection; its further reads begin with an empty page
 

@@ -30,7 +30,9 @@ def held(*filters):
 def sent(*messages: Message) -> list[int]:
     newest = LastSent()
     return [
-        message.source_offset for message in messages if not newest.is_behind(message, held("#"), retain=True)
+        message.source_offset
+        for message in messages
+        if newest.record_if_current(message, held("#"), retain=True)
     ]
 
 
@@ -41,11 +43,11 @@ def test_only_newer_messages_follow_a_new_subscriptions_copy() -> None:
 
 def test_a_late_copy_hides_no_message_of_another_publisher_that_it_does_not_replace() -> None:
     first = LastSent()
-    assert not first.is_behind(copy(5), held("#"), publisher="slow")
+    assert first.record_if_current(copy(5), held("#"), publisher="slow")
     for newest in (first, LastSent(first.stored())):
-        assert newest.is_behind(live(2), held("#"), publisher="slow")
-        assert not newest.is_behind(live(3), held("#"), publisher="other")
-        assert newest.is_behind(live(4), held("#"), publisher="other", retain=True)
+        assert not newest.record_if_current(live(2), held("#"), publisher="slow")
+        assert newest.record_if_current(live(3), held("#"), publisher="other")
+        assert not newest.record_if_current(live(4), held("#"), publisher="other", retain=True)
 
 
 def test_an_existing_subscription_loses_no_live_message() -> None:
@@ -66,39 +68,39 @@ def test_an_older_copy_never_follows_a_newer_one() -> None:
 
 def test_an_existing_filter_keeps_its_messages_beside_a_new_one() -> None:
     newest = LastSent()
-    assert not newest.is_behind(copy(5), held("#"))
-    assert not newest.is_behind(
+    assert newest.record_if_current(copy(5), held("#"))
+    assert newest.record_if_current(
         live(4), held("#", "+")
     )  # [MQTT-3.8.4-3] for the one, whatever the other's copy was
-    assert newest.is_behind(live(5), held("#"))
-    assert not newest.is_behind(live(6, filter="+"), held("+", "#"), retain=True)
-    assert newest.is_behind(copy(5, b"again"), held("#"))  # it came by the other filter
+    assert not newest.record_if_current(live(5), held("#"))
+    assert newest.record_if_current(live(6, filter="+"), held("+", "#"), retain=True)
+    assert not newest.record_if_current(copy(5, b"again"), held("#"))  # it came by the other filter
 
 
 def test_remembered_offsets_are_bounded() -> None:
     newest = LastSent()
     for number in range(2 * last_sent._REMEMBERED):
-        newest.is_behind(live(number, f"t/{number}"), held("#"), retain=True)
+        newest.record_if_current(live(number, f"t/{number}"), held("#"), retain=True)
     assert len(newest._sent) == last_sent._REMEMBERED
 
 
 def test_the_next_connection_gets_the_latest_values_that_fit() -> None:
     first = LastSent()
     for number in range(1_000):
-        first.is_behind(live(6, f"t/{number}"), held("#"), retain=True)
-    first.is_behind(copy(5), held("#"))
+        first.record_if_current(live(6, f"t/{number}"), held("#"), retain=True)
+    first.record_if_current(copy(5), held("#"))
     ended = encode(ConnectionEnded("gw1", "boot", "c", 60, 0, history=StoredHistory(values=first.stored())))
     assert len(ended) < last_sent._STORED_BYTES
     second = LastSent(decode_event(ended).history.values)
-    assert second.is_behind(copy(5, topic="t/700"), held("#"))
-    assert second.is_behind(live(4), held("#"))
-    assert not second.is_behind(live(6), held("#"))
+    assert not second.record_if_current(copy(5, topic="t/700"), held("#"))
+    assert not second.record_if_current(live(4), held("#"))
+    assert second.record_if_current(live(6), held("#"))
 
 
 def test_only_old_values_are_forgotten(monkeypatch) -> None:
     newest = LastSent()
-    newest.is_behind(live(1, "old"), held("#"), retain=True)
+    newest.record_if_current(live(1, "old"), held("#"), retain=True)
     monkeypatch.setattr(last_sent, "epoch_ms", lambda: epoch_ms() + last_sent.IN_TRANSIT_MS)
-    newest.is_behind(live(2, "new"), held("#"), retain=True)
+    newest.record_if_current(live(2, "new"), held("#"), retain=True)
     newest.forget_old()
     assert [one.topic for one in newest.stored()] == ["new"]

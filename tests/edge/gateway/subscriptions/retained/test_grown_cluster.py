@@ -49,6 +49,6 @@ async def test_so_it_is_in_a_persistent_sessions_log(retained_at, live_at, expec
     [(_, value, headers)] = here.coordinator.appender.appended
     last_sent = LastSent()
     message = replace(live(live_at[1], TOPIC), source_partition=live_at[0])
-    assert not last_sent.is_behind(message, held("t/#"), retain=True)
+    assert last_sent.record_if_current(message, held("t/#"), retain=True)
     copy = decode(0, b"c", value, headers)
-    assert ([] if last_sent.is_behind(copy, held("t/#")) else [int(copy.value)]) == expected
+    assert ([] if not last_sent.record_if_current(copy, held("t/#")) else [int(copy.value)]) == expected

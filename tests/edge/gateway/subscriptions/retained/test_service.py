@@ -213,14 +213,14 @@ async def test_so_does_a_persistent_session(here, monkeypatch):
         appender.appended.clear()
         appender.acknowledge()
         filters = held("t/#")
-        return [int(one.value) for one in copies if not last_sent.is_behind(one, filters)]
+        return [int(one.value) for one in copies if last_sent.record_if_current(one, filters)]
 
     monkeypatch.setattr(successors, "_PAUSE", 600)
     here.retain("t/a", 1)
     here.retain("t/b", 2)
     await here.subscribed("t/#")
     here.client.is_persistent, here.client.last_sent = True, (last_sent := LastSent())
-    assert not last_sent.is_behind(live(5, "t/a", "t/#"), held("t/#"), retain=True)
+    assert last_sent.record_if_current(live(5, "t/a", "t/#"), held("t/#"), retain=True)
     await here.begin("t/#")
     assert delivered() == [2]
     await paused(here)
