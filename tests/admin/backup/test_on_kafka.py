@@ -13,10 +13,12 @@ from admin.backup import restoring
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
+from contracts.tenant_record import TenantLimits
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import Properties
 from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
+from kafkaio.settings_log import SettingsLog
 from sluicemq.kafka.errors import SettingsConflictError
 from tests.admin.cli.test_maintenance import published
 from tests.live.device import V5, device, numbered
@@ -228,3 +230,14 @@ def test_an_unusable_backup_is_rejected_before_anything_is_written(copying):
     assert "Restored the backup in" in trail.out
     with pytest.raises(AssertionError, match="has a backup"):
         copying.backup()
+
+
+async def test_a_tenants_limits_are_restored(copying):
+    where = f"--kafka {copying.source.kafka} --topic-prefix {copying.source.topics.prefix}"
+    await asyncio.to_thread(
+        copying.sluicemq.works, f"tenants limit acme --sessions 5 --publish-rate 9:1 {where}"
+    )
+    await asyncio.to_thread(copying.backup)
+    assert (await asyncio.to_thread(copying.restore)).status == 0
+    restored = await asyncio.to_thread(SettingsLog(copying.target.kafka, copying.target.topics).read)
+    assert restored.tenants.limits == {"acme": TenantLimits(sessions=5, publish_rate="9:1")}

@@ -261,3 +261,11 @@ async def test_no_result_reveals_the_password(service: Loopback) -> None:
 def test_a_body_must_be_an_object_with_known_placeholders(body: Any) -> None:
     with pytest.raises(ValueError, match=r"object|unknown placeholder"):
         check_body(body)
+
+
+async def test_the_response_gives_a_mount_point_or_fails_closed(service: Loopback) -> None:
+    service.answer = lambda _: Reply.of({"result": "allow", "mount_point": "acme/"})
+    assert (await judge(service)).mount_point == "acme"
+    for invalid in ("acme/#", "$SYS", 7):
+        service.answer = lambda _, stated=invalid: Reply.of({"result": "allow", "mount_point": stated})
+        assert isinstance(await judge(service), Failure)
