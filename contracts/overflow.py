@@ -1,4 +1,6 @@
-"""What a store remembers of the messages that its limit has trimmed from one queue (docs/persistence-format.md).
+"""What a store remembers of the messages that its limit has trimmed from one queue.
+
+Its layout is in docs/development/persistence-format.md.
 
 A trimmed message is still in `tbmq.msg.persisted`, from where a connected client gets it. The sink does not know who is
 connected, so the message counts as dropped only after a forwarder's `dropped` event. A share member's shared messages

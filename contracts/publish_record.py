@@ -1,7 +1,7 @@
 """The publish record: one MQTT message in `tbmq.msg.all`.
 
 Key = topic name (UTF-8), value = the unmodified payload; everything else is in headers. Any Kafka client can read or
-write one, and external producers may omit all headers. docs/kafka-format.md describes the format for users.
+write one, and external producers may omit all headers. docs/development/kafka-format.md describes the format for users.
 """
 
 from __future__ import annotations

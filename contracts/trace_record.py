@@ -87,7 +87,7 @@ def decode_switch(key: bytes | None, value: bytes | None) -> TraceSwitch:
 
 
 def encode_step(step: Mapping[str, Any]) -> bytes:
-    """The value of a step; its fields are those of docs/kafka-format.md."""
+    """The value of a step; its fields are those of docs/development/kafka-format.md."""
     return _json({name: each for name, each in step.items() if each is not None})
 
 

@@ -15,7 +15,7 @@
 # # 1. Messages and the record format
 #
 # Every MQTT message is one Kafka record: the topic is the key, the payload is the value, and the rest is in headers.
-# This notebook encodes and decodes records without a broker. `docs/kafka-format.md` is the reference.
+# This notebook encodes and decodes records without a broker. `docs/development/kafka-format.md` is the reference.
 
 # %%
 import pandas as pd

@@ -20,6 +20,7 @@
 # %%
 from operator import attrgetter
 
+import matplotlib.pyplot as plt
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
@@ -31,7 +32,7 @@ from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import read_publishes
 from routing.transforms.targets import join_routes
 from sluicemq.columns.headers import HEADERS_DDL
-from sluicemq.formats.topics import candidate_keys, shape_of
+from sluicemq.formats.topics import candidate_keys, matches, shape_of
 
 # %%
 spark = (
@@ -60,6 +61,26 @@ dict(zip(filters, texts, strict=True))
 
 # %%
 list(candidate_keys("city/oslo/temperature", shapes))
+
+# %% [markdown]
+# A dark cell is a match. Comparing each topic with each filter like this would cost more with every subscription.
+# The join finds the same cells with one lookup for each candidate key.
+
+# %%
+examples = [
+    "city/oslo/temperature",
+    "city/bergen/temperature",
+    "city/bergen/rain",
+    "port/kiel/temperature",
+    "port/kiel/rain",
+    "ship/1/position",
+]
+plt.imshow([[matches(filter, topic) for filter in filters] for topic in examples], cmap="Blues")
+plt.xticks(range(len(filters)), filters, rotation=30, ha="right")
+plt.yticks(range(len(examples)), examples)
+plt.xlabel("filter")
+plt.ylabel("topic")
+plt.show()
 
 # %% [markdown]
 # ## The route table

@@ -20,9 +20,14 @@
 import asyncio
 import json
 import os
+import time
+import uuid
 from contextlib import AsyncExitStack
+from itertools import pairwise
+from statistics import median
 
 import aiomqtt
+import matplotlib.pyplot as plt
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
@@ -95,15 +100,45 @@ received = [await asyncio.wait_for(anext(client.messages), 60) for client in cli
 # The router wrote a record for each filter, all with the same `id` header.
 
 # %%
-records = (
+downlink = (
     spark.read.format("kafka")
     .options(**spark_options(kafka))
     .option("subscribe", topics.downlink(last["node"]))
     .option("includeHeaders", "true")
     .load()
-    .where(F.col("value") == F.lit(b"-3"))
 )
+records = downlink.where(F.col("value") == F.lit(b"-3"))
 [decode_route([(header.key, header.value) for header in record.headers]) for record in records.collect()]
+
+# %% [markdown]
+# ## Where a message's time goes
+#
+# Send 100 messages, one at a time. The gateway dates each when it writes it to `tbmq.msg.all`, and the router when it
+# writes it to the downlink. These are different clocks unless everything runs on one machine.
+
+# %%
+sent_ms, received_ms = {}, {}
+for _ in range(100):
+    payload = uuid.uuid4().hex
+    sent_ms[payload] = time.time() * 1_000
+    await publisher.publish("notebook/timed", payload, 1)
+    await asyncio.wait_for(anext(clients[-1].messages), 60)
+    received_ms[payload] = time.time() * 1_000
+
+written_at = F.unix_millis("timestamp")
+accepted = mqtt.read(spark, "notebook/timed", **cluster)
+accepted_ms = dict(accepted.select(F.col("payload").cast("string"), written_at).collect())
+routed = downlink.where(F.col("value").isin([payload.encode() for payload in sent_ms]))
+routed_ms = dict(routed.select(F.col("value").cast("string"), written_at).collect())
+stages = ["client to gateway", "Kafka and the router", "Kafka, gateway and client"]
+durations = [
+    median(end[payload] - start[payload] for payload in sent_ms)
+    for start, end in pairwise([sent_ms, accepted_ms, routed_ms, received_ms])
+]
+plt.barh(stages, durations, left=[sum(durations[:index]) for index in range(len(stages))])
+plt.gca().invert_yaxis()
+plt.xlabel("ms after the publish (medians)")
+plt.show()
 
 # %%
 await connections.aclose()

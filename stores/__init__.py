@@ -1,7 +1,8 @@
 """Session stores: the unacknowledged messages of persistent clients, in Redis or SQL, behind one interface.
 
 The sink writes and coordinators read. A store is a per-client view of `tbmq.msg.persisted` up to the stored position,
-and is rebuilt from that log if lost. Never imports a gateway, the router or a sink. Layout: docs/persistence-format.md.
+and is rebuilt from that log if lost. Never imports a gateway, the router or a sink.
+Layout: docs/development/persistence-format.md.
 """
 
 from stores.errors import StalePositionError, StoreError, StoreFullError, StoreUnavailableError, StoreUrlError

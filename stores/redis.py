@@ -2,7 +2,7 @@
 
 A client's messages form a stream with log offsets as ids, so Redis orders them, reads them in one command and trims
 the oldest. All keys of a Kafka partition share a hash tag, so one script can write a batch even on a cluster.
-Keys: docs/persistence-format.md.
+Keys: docs/development/persistence-format.md.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The session store on SQLAlchemy Core: SQLite for one machine, PostgreSQL for a cluster.
 
 Each batch first locks its partition's row in `persisted_position`, which serializes writers.
-Schema: docs/persistence-format.md.
+Schema: docs/development/persistence-format.md.
 """
 
 from __future__ import annotations

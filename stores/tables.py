@@ -1,4 +1,4 @@
-"""The current SQL schema of the session store (docs/persistence-format.md); changes need a migration."""
+"""The current SQL schema of the session store (docs/development/persistence-format.md); changes need a migration."""
 
 from __future__ import annotations
 

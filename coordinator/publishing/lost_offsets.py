@@ -71,7 +71,7 @@ def check_offsets(
             raise OffsetsRewoundError(
                 f"{problem}, so new messages would be dropped as duplicates. Restore the topic, or accept the "
                 "loss: stop all gateways and start one with SLUICEMQ_SKIP_LOST_OFFSETS=true "
-                "(see 'When offsets go back' in docs/kafka-format.md)."
+                "(see 'When offsets go back' in docs/development/kafka-format.md)."
             )
         log.warning("%s; skipping the lost offsets", problem)
         for partition, end in ends.items():

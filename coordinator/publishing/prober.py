@@ -178,7 +178,8 @@ class Prober:
         if 0 <= offset <= earlier_offset:
             raise OffsetsRewoundError(
                 f"{self._topic} partition {partition} went back from offset {earlier_offset} to {offset}, so new "
-                "messages would be dropped as duplicates. See 'When offsets go back' in docs/kafka-format.md."
+                "messages would be dropped as duplicates."
+                " See 'When offsets go back' in docs/development/kafka-format.md."
             )
         self._last_offsets[partition] = max(offset, earlier_offset)
         self._view.written(partition, offset)

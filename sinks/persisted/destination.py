@@ -123,7 +123,7 @@ class PersistedDestination(Destination):
                     return (
                         f"the store has seen offset {mark} of {topic} partition {partition}, which ends at {end}, so "
                         "new messages are dropped as duplicates; the topic was recreated or has lost records: see "
-                        "docs/kafka-format.md#when-offsets-go-back"
+                        "docs/development/kafka-format.md#when-offsets-go-back"
                     )
         return None
 

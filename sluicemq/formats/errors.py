@@ -25,4 +25,4 @@ class ArchiveError(ContractError):
 
 
 class RecordError(ContractError):
-    """A record read from Kafka is not of the documented form (docs/kafka-format.md)."""
+    """A record read from Kafka is not of the documented form (docs/development/kafka-format.md)."""

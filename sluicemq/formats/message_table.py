@@ -1,6 +1,6 @@
 """The Spark schemas of `tbmq.msg.all` and the subscription log.
 
-docs/kafka-format.md describes them for users.
+docs/development/kafka-format.md describes them for users.
 """
 
 from __future__ import annotations

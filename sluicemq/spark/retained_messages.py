@@ -1,4 +1,4 @@
-"""Reads the current retained messages from their compacted Kafka topic (docs/kafka-format.md)."""
+"""Reads the current retained messages from their compacted Kafka topic (docs/development/kafka-format.md)."""
 
 from __future__ import annotations
 
