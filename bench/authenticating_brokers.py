@@ -63,4 +63,4 @@ def certificate_brokers(
 
 def _brokers(kafka: KafkaAlone, pid: int, port: int, *peers: Broker | None) -> dict[str, Broker]:
     ours = Broker(OURS, (port,), pid, {OURS: pid, "kafka": kafka.supervisor.pid("kafka")})
-    return {one.name: one for one in (ours, *peers) if one is not None}
+    return {broker.name: broker for broker in (ours, *peers) if broker is not None}

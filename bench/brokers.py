@@ -63,7 +63,9 @@ class Broker:
 def broker_of(stack: Stack) -> Broker:
     """Our own broker."""
     processes = {name: stack.pid(name) for name in stack.supervisor.names}
-    return Broker(OURS, tuple(one.port for one in stack.mqtt), processes[stack.mqtt[0].node], processes)
+    return Broker(
+        OURS, tuple(address.port for address in stack.mqtt), processes[stack.mqtt[0].node], processes
+    )
 
 
 @contextmanager

@@ -26,7 +26,9 @@ def identity_settings(folder: Path, provider: str, credentials: Sequence[Credent
 
 def password_settings(folder: Path, hashes: Mapping[str, str]) -> dict[str, str]:
     """Like `identity_settings`, for password hashes by user name."""
-    users = [BasicCredentials(name=user, username=user, password_hash=one) for user, one in hashes.items()]
+    users = [
+        BasicCredentials(name=user, username=user, password_hash=hashed) for user, hashed in hashes.items()
+    ]
     return identity_settings(folder, "basic", users)
 
 

@@ -78,7 +78,7 @@ class KafkaRelay:
     @property
     def connections(self) -> int:
         """How many are open."""
-        return sum(isinstance(one, _ClientSocket) for one in self._sockets.copy())
+        return sum(isinstance(end, _ClientSocket) for end in self._sockets.copy())
 
     def stall(self) -> None:
         """Hold back all traffic, including that of new connections and the news that one has closed."""
@@ -137,13 +137,13 @@ class KafkaRelay:
     def _resume(self) -> None:
         self._trigger = ()
         self.is_stalled = False
-        for one in list(self._sockets):
-            one.flush()
+        for end in list(self._sockets):
+            end.flush()
 
     def _cut(self) -> None:
-        for one in list(self._sockets):
-            one.reset()
-            one.peer.reset()
+        for end in list(self._sockets):
+            end.reset()
+            end.peer.reset()
 
 
 class _Socket(asyncio.Protocol):

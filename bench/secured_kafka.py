@@ -114,7 +114,9 @@ class SecuredKafka:
         while time.monotonic() < deadline:
             with suppress(KafkaException):
                 metadata = admin.list_topics(timeout=5)
-                partitions = [one for topic in metadata.topics.values() for one in topic.partitions.values()]
+                partitions = [
+                    partition for topic in metadata.topics.values() for partition in topic.partitions.values()
+                ]
                 if len(metadata.brokers) == len(BROKERS) and all(
                     set(p.isrs) == set(p.replicas) for p in partitions
                 ):

@@ -62,16 +62,19 @@ class Observations:
 
     def granted(self, first: int, within: float) -> int:
         """How many of the first so many CONNECTs were granted in time."""
-        return sum(one.took is not None and one.took < within for one in self.attempts[:first])
+        return sum(attempt.took is not None and attempt.took < within for attempt in self.attempts[:first])
 
     def connects_normal_after(self, end: float) -> float:
         """From `end` until the last slow CONNECT was over. One that failed counts as lasting the whole timeout."""
-        lasted = ((one.at, CONNECT_TIMEOUT if one.took is None else one.took) for one in self.attempts)
+        lasted = (
+            (attempt.at, CONNECT_TIMEOUT if attempt.took is None else attempt.took)
+            for attempt in self.attempts
+        )
         return max([end, *(at + took for at, took in lasted if took > _NORMAL)]) - end
 
     def deliveries_normal_after(self, end: float) -> float:
         """From `end` until the last slow delivery."""
-        arrivals = (one for arrived in self.arrived_at.values() for one in arrived.items())
+        arrivals = (arrival for arrived in self.arrived_at.values() for arrival in arrived.items())
         return max([end, *(at for number, at in arrivals if at - self.sent_at[number] > _NORMAL)]) - end
 
 

@@ -33,7 +33,7 @@ def main(bootstrap: str, _folder: str, output: str, prefix: str, rounds: str) ->
         ALL: messages,
     }
     seconds = [{name: timed(frame) for name, frame in reads.items()} for _ in range(int(rounds) + 1)]
-    Path(output).write_text(json.dumps({name: [one[name] for one in seconds[1:]] for name in reads}))
+    Path(output).write_text(json.dumps({name: [took[name] for took in seconds[1:]] for name in reads}))
     spark.stop()
 
 

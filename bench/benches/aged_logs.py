@@ -89,7 +89,9 @@ def measure_aged_logs(environment: Environment) -> Result:
             {"empty logs": peer.retained},
         ),
     ]
-    result.details = {"rounds": [{"aged": one._asdict(), "empty": other._asdict()} for one, other in rounds]}
+    result.details = {
+        "rounds": [{"aged": aged._asdict(), "empty": other._asdict()} for aged, other in rounds]
+    }
     return result
 
 

@@ -89,7 +89,7 @@ def storage_figures(rounds: Mapping[str, Sequence[Measured]], delivering: str) -
     """What persistence costs: the rate against NATS, and the sink's CPU against that of the node `delivering`."""
     rate = median(_rates(rounds[OURS])) / median(_rates(rounds[NATS])) if NATS in rounds else None
     # Sums, because the sink works in batches, which fall unevenly into rounds.
-    sink, gateway = (sum(one["cpu"][name] for one in rounds[OURS]) for name in ("sink", delivering))
+    sink, gateway = (sum(run["cpu"][name] for run in rounds[OURS]) for name in ("sink", delivering))
     note = "" if NATS in rounds else "nats-server is not installed"
     return [
         Figure("persistent sessions against NATS with JetStream", rate, "×", at_least(1.0), note=note),
@@ -98,7 +98,7 @@ def storage_figures(rounds: Mapping[str, Sequence[Measured]], delivering: str) -
 
 
 def _rates(rounds: Sequence[Measured]) -> list[float]:
-    return [one["messages"] / one["seconds"] for one in rounds]
+    return [run["messages"] / run["seconds"] for run in rounds]
 
 
 @contextmanager
@@ -146,7 +146,7 @@ class _Comparison:
         rates = {name: _rates(found) for name, found in rounds.items()}
         medians = {name: median(found) for name, found in rates.items()}
         costs = {
-            name: median(one["cpu"][name] / max(one["messages"], 1) * 1e6 for one in rounds[OURS])
+            name: median(run["cpu"][name] / max(run["messages"], 1) * 1e6 for run in rounds[OURS])
             for name in ours.processes
         }
         note = f"{min(rates[OURS]):,.0f} to {max(rates[OURS]):,.0f}; µs of CPU per message: " + ", ".join(
@@ -167,14 +167,14 @@ class _Comparison:
             broker.name: self._run(broker, (3 if broker is ours else 1) * self._environment.seconds, shape)
             for broker in self._brokers(ours, case.peers)
         }
-        self._result.details[name] = {broker: [one] for broker, one in found.items()}
+        self._result.details[name] = {broker: [runs_of_broker] for broker, runs_of_broker in found.items()}
         values = {
             broker: {
-                "p50": one["p50"] * 1e3,
-                "p99": one["p99"] * 1e3,
-                "CPU": sum(one["cpu"].values()) / one["seconds"],
+                "p50": runs_of_broker["p50"] * 1e3,
+                "p99": runs_of_broker["p99"] * 1e3,
+                "CPU": sum(runs_of_broker["cpu"].values()) / runs_of_broker["seconds"],
             }
-            for broker, one in found.items()
+            for broker, runs_of_broker in found.items()
         }
         for what, unit, goal in (
             ("p50", "ms", case.p50_ms),

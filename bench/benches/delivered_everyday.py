@@ -40,11 +40,11 @@ _WARM_UP: tuple[tuple[str, dict[str, int]], ...] = (
 )
 """A load without a rate saturates. Most do, because the JVMs compile only after many messages."""
 _VALUES: dict[str, tuple[str, Callable[[Measured], float]]] = {
-    "p50": ("ms", lambda one: one["p50"] * 1e3),
-    "CPU": ("cores", lambda one: sum(one["cpu"].values()) / one["seconds"]),
-    "rate": ("msg/s", lambda one: one["messages"] / one["seconds"]),
-    "Kafka requests per message": ("", lambda one: sum(one["requests"].values()) / one["messages"]),
-    "Kafka requests": ("/s", lambda one: sum(one["requests"].values()) / one["seconds"]),
+    "p50": ("ms", lambda run: run["p50"] * 1e3),
+    "CPU": ("cores", lambda run: sum(run["cpu"].values()) / run["seconds"]),
+    "rate": ("msg/s", lambda run: run["messages"] / run["seconds"]),
+    "Kafka requests per message": ("", lambda run: sum(run["requests"].values()) / run["messages"]),
+    "Kafka requests": ("/s", lambda run: sum(run["requests"].values()) / run["seconds"]),
 }
 
 
@@ -61,10 +61,10 @@ _Goals = dict[str, Callable[[float], Target | None]]
 
 def _deliveries(pattern: str, **shape: Any) -> _Load:
     async def run(stack: _Stack, seconds: float) -> Measured:
-        one = stack.broker
-        addresses = one.host, one.ports[0], one.subscribe_port
+        broker = stack.broker
+        addresses = broker.host, broker.ports[0], broker.subscribe_port
         load = DeliveriesLoad(
-            *addresses, pattern, warm_up=2, seconds=seconds, processes=one.processes, **shape
+            *addresses, pattern, warm_up=2, seconds=seconds, processes=broker.processes, **shape
         )
         return await measure(load, stack.requests)
 
@@ -144,7 +144,7 @@ def measure_delivered_everyday(environment: Environment) -> Result:
         compare("50 calls/s", _calls(50), {"p50": lambda _: None})
         bound = at_most(3 * (result.figures[-1].value or 0))
         compare("200 calls/s", _calls(200), {"p50": lambda _: bound})
-    errors = sum(abs(one["missing"]) for rounds in result.details.values() for one in rounds[OURS])
+    errors = sum(abs(run["missing"]) for rounds in result.details.values() for run in rounds[OURS])
     result.figures.append(Figure("lost or duplicated", errors, "", at_most(0)))
     return result
 

@@ -49,7 +49,7 @@ def measure_edge_start(environment: Environment) -> Result:
                 found.append(_start_edge(supervisor.logs, broker.bootstrap, prefix))
     # The first start creates the edge's topics and is left out.
     (seconds, memory), (empty_seconds, empty_memory) = (
-        zip(*starts[one][1:], strict=True) for one in (_FULL, _EMPTY)
+        zip(*starts[cluster][1:], strict=True) for cluster in (_FULL, _EMPTY)
     )
     return Result(
         "edge-start",

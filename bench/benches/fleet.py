@@ -102,7 +102,8 @@ def _compare_broadcasts(environment: Environment, result: Result, devices: int) 
             size, phases, options.limit, quiet_seconds=60 * environment.scale, has_persistent_bystander=True
         )
         runs = {
-            who: _run(environment, result, f"{name}, {who}", one, schedule) for who, one in brokers.items()
+            who: _run(environment, result, f"{name}, {who}", broker, schedule)
+            for who, broker in brokers.items()
         }
         result.figures += broadcast_figures(name, runs.pop(OURS), runs)
 

@@ -73,7 +73,7 @@ def measure_integrations(environment: Environment) -> Result:
         backlog = run(waiting, _TIMEOUT_SECONDS, lambda: sizes.append(resident_bytes(processes[WORKER])))
         environment.notify("large messages for both, while their targets are down")
         held = asyncio.run(_held_by_gateway(ours, shared.stack.pid(shared.stack.mqtt[-1].node)))
-    errors = sum(abs(one["missing"]) for runs in (*rounds.values(), [backlog]) for one in runs)
+    errors = sum(abs(run["missing"]) for runs in (*rounds.values(), [backlog]) for run in runs)
     result.figures = [
         *_rate_figures(rounds),
         Figure(
@@ -123,7 +123,7 @@ def _in_turns(environment: Environment, loads: dict[str, DeliveriesLoad]) -> dic
 
 
 def _rate_figures(rounds: dict[str, list[Measured]]) -> Iterator[Figure]:
-    by_round = {name: [_rate(one) for one in runs] for name, runs in rounds.items()}
+    by_round = {name: [_rate(run) for run in runs] for name, runs in rounds.items()}
     rates = {name: median(found) for name, found in by_round.items()}
     direct, peer = rates[_APPLICATION], rates[MOSQUITTO]
     yield Figure(_APPLICATION, direct, "msg/s")
@@ -131,7 +131,7 @@ def _rate_figures(rounds: dict[str, list[Measured]]) -> Iterator[Figure]:
         (_BRIDGE, min(0.5 * peer, 0.8 * direct), {_APPLICATION: direct, MOSQUITTO: peer}),
         (_WEBHOOK, 0.8 * direct, {_APPLICATION: direct}),
     ):
-        cpu = sum(one["cpu"][WORKER] for one in rounds[name]) / sum(one["messages"] for one in rounds[name])
+        cpu = sum(run["cpu"][WORKER] for run in rounds[name]) / sum(run["messages"] for run in rounds[name])
         note = f"{cpu * 1e6:.0f} µs of the worker's CPU each"
         compared = {OURS: by_round[name]} | {other: by_round[other] for other in peers}
         yield Figure(name, rates[name], "msg/s", at_least(goal), peers, note, compared)

@@ -62,7 +62,7 @@ def measure_payloads(environment: Environment) -> Result:
     ratios = {}
     for name, prefix in CASES.items():
         ours, peer = result.details[name], result.details[f"{PEER} {prefix}"]
-        rounds = [one / other for one, other in zip(ours, peer, strict=True)]
+        rounds = [our_seconds / other for our_seconds, other in zip(ours, peer, strict=True)]
         ratios[name] = median(ours) / median(peer)
         goal = None if name in (OTHER_CASE, QUOTED) else at_most(_GOAL * median(peer))
         note = f"messages: {backlogs[prefix][1]:,}; ratio by round: {min(rounds):.2f} to {max(rounds):.2f}"

@@ -52,20 +52,20 @@ def measure_presence(environment: Environment) -> Result:
         environment.notify("with a subscriber")  # last, because its route would stay in the router's table
         with _gateway(stack, clients, has_presence=True) as load:
             subscribed = uvloop.run(_with_back_end(load))
-    ratios = [_rate(one) / _rate(other) for one, other in zip(on, off, strict=True)]
+    ratios = [_rate(with_presence) / _rate(other) for with_presence, other in zip(on, off, strict=True)]
     rates = {
         "without presence": median(map(_rate, off)),
         "with presence": median(map(_rate, on)),
         "with presence and an APPLICATION that receives it": _rate(subscribed),
     }
-    rounds = "rounds: " + ", ".join(f"{one:.2f}" for one in ratios)
+    rounds = "rounds: " + ", ".join(f"{ratio:.2f}" for ratio in ratios)
     result.figures = [
         Figure("connect rate with presence / without", median(ratios), "", at_least(_GOAL), note=rounds),
         *(Figure(f"connects {name}", value, "clients/s") for name, value in rates.items()),
         *(
             Figure(
                 f"the gateway's CPU {name} presence",
-                median(one["cpu"]["gateway"] / one["messages"] for one in of) * 1e6,
+                median(run["cpu"]["gateway"] / run["messages"] for run in of) * 1e6,
                 "µs/client",
             )
             for name, of in (("without", off), ("with", on))

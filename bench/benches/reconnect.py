@@ -46,7 +46,9 @@ class _Fleets:
 
     def connect_rate(self) -> float:
         found = [result.result() for result in self.results]
-        seconds: float = max(one["connected_at"] for one in found) - min(one["began_at"] for one in found)
+        seconds: float = max(generator["connected_at"] for generator in found) - min(
+            generator["began_at"] for generator in found
+        )
         return sum(load.clients for load in self.loads) / seconds
 
 
@@ -82,7 +84,7 @@ def measure_reconnect(environment: Environment) -> Result:
             cpu = meter.seconds()
     found = [result.result() for result in fleets.results]
     outages = [at - killed_at for at in found[0]["reconnected_at"]]
-    failed = f"{sum(one['failed_attempts'] for one in found):,} attempts failed in the whole run"
+    failed = f"{sum(generator['failed_attempts'] for generator in found):,} attempts failed in the whole run"
     alone = f"Mosquitto: one process with {each:,} clients"
     result = Result("reconnect", f"{total:,} idle connections on {_GATEWAYS} gateways")
     result.figures = [
@@ -92,11 +94,13 @@ def measure_reconnect(environment: Environment) -> Result:
         Figure(f"kill -9 until the first of {each:,} clients reconnects", min(outages), "s"),
         Figure("the same, p50", percentile(outages, 50), "s"),
         Figure("the same, the last client", max(outages), "s", note=failed),
-        Figure("other disconnects", sum(one["disconnects"] for one in found) - each, "", at_most(0)),
+        Figure(
+            "other disconnects", sum(generator["disconnects"] for generator in found) - each, "", at_most(0)
+        ),
     ]
     result.details = {
         "CPU seconds until all had reconnected": cpu,
-        "CPU seconds of the generators; the first reconnects": [one["cpu"] for one in found],
+        "CPU seconds of the generators; the first reconnects": [generator["cpu"] for generator in found],
     }
     return result
 

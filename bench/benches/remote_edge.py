@@ -111,7 +111,9 @@ def _measure_idle(environment: Environment, sites: Sequence[_Site]) -> None:
 
 def _measure_foreign_traffic(environment: Environment, sites: Sequence[_Site]) -> None:
     others = environment.stack().mqtt
-    load = PairsLoad(others[0].host, [one.port for one in others], int(_FOREIGN_MESSAGES * environment.scale))
+    load = PairsLoad(
+        others[0].host, [address.port for address in others], int(_FOREIGN_MESSAGES * environment.scale)
+    )
     before, began_at = [site.relay.total_bytes for site in sites], time.monotonic()
     messages = run(load, 120)["messages"]
     time.sleep(_DRAIN_SECONDS)

@@ -30,8 +30,8 @@ def measure_retained(environment: Environment) -> Result:
                 found.setdefault(name, []).append(run(load, 300))
     # First round only: later rounds reuse freed memory.
     memory = {name: rounds[0]["bytes"] / count for name, rounds in found.items()}
-    rates = {name: median(count / one["seconds"] for one in rounds) for name, rounds in found.items()}
-    to_one = {name: median(count / one["to_one"] for one in rounds) for name, rounds in found.items()}
+    rates = {name: median(count / run["seconds"] for run in rounds) for name, rounds in found.items()}
+    to_one = {name: median(count / run["to_one"] for run in rounds) for name, rounds in found.items()}
     most = _percentiles(found, "latencies", 99)
     beside = environment.beside
     result.figures = [
@@ -51,7 +51,7 @@ def measure_retained(environment: Environment) -> Result:
 def _percentiles(found: dict[str, list[Measured]], times: str, share: float) -> dict[str, float]:
     """The percentile over all rounds in milliseconds, by broker."""
     return {
-        name: percentile([time for one in rounds for time in one[times]], share) * 1e3
+        name: percentile([time for run in rounds for time in run[times]], share) * 1e3
         for name, rounds in found.items()
     }
 

@@ -112,11 +112,11 @@ def measure_routes(environment: Environment) -> Result:
     if peer is not None:
         environment.notify(f"mosquitto with {environment.million:,} subscriptions")
         theirs = run(SubscriptionsLoad(peer.host, peer.ports[0], peer.pid, environment.million), 400)
-    for one in found:
-        result.figures += _figures(one, theirs if one is found[0] else None)
-        name = f"{one.routes:,} routes"
-        result.plots.append(Timeline(f"Latency through the router, {name}", one.samples, one.at))
-        result.details[name] = one.details()
+    for sized in found:
+        result.figures += _figures(sized, theirs if sized is found[0] else None)
+        name = f"{sized.routes:,} routes"
+        result.plots.append(Timeline(f"Latency through the router, {name}", sized.samples, sized.at))
+        result.details[name] = sized.details()
     result.details["mosquitto"] = theirs
     return result
 
@@ -130,31 +130,31 @@ def _require_memory(size: Size) -> None:
         )
 
 
-def _figures(one: Measured, theirs: dict[str, Any] | None) -> list[Figure]:
-    routes = f"{one.routes:,} routes"
-    bytes_each = (one.heap or 0) / one.routes
-    pauses = [rollover.pause for rollover in one.rollovers]
+def _figures(measured: Measured, theirs: dict[str, Any] | None) -> list[Figure]:
+    routes = f"{measured.routes:,} routes"
+    bytes_each = (measured.heap or 0) / measured.routes
+    pauses = [rollover.pause for rollover in measured.rollovers]
     beside = {} if theirs is None else {"mosquitto": theirs["bytes"] / theirs["subscriptions"]}
     return [
         Figure(
-            f"start to first message, {routes}", one.warm, "s",
-            note=f"{one.cold:.0f} s without a local snapshot",
+            f"start to first message, {routes}", measured.warm, "s",
+            note=f"{measured.cold:.0f} s without a local snapshot",
         ),
         Figure(
-            f"startup of the next generation, {routes}", median(one.builds) if one.builds else None, "s",
+            f"startup of the next generation, {routes}", median(measured.builds) if measured.builds else None, "s",
             note="planning, reading the table, broadcasting it; the one before routes meanwhile",
         ),
         Figure(
             f"pause at a rollover, {routes}", max(pauses) if pauses else None, "s", at_most(3.0),
             note=f"longest of {len(pauses)}",
         ),
-        Figure(f"peak JVM memory, {routes}", one.peak / _MIB, "MiB", note=f"its heap is {one.size.memory}"),
+        Figure(f"peak JVM memory, {routes}", measured.peak / _MIB, "MiB", note=f"its heap is {measured.size.memory}"),
         Figure(
-            f"live heap, {routes}", None if one.heap is None else one.heap / _MIB, "MiB",
+            f"live heap, {routes}", None if measured.heap is None else measured.heap / _MIB, "MiB",
             note="after a collection, one table",
         ),
         Figure(f"live heap per route, {routes}", bytes_each or None, "B", None, beside),
-        Figure(f"memory of Python processes, {routes}", one.python / _MIB, "MiB"),
+        Figure(f"memory of Python processes, {routes}", measured.python / _MIB, "MiB"),
     ]  # fmt: skip
 
 

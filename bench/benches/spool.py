@@ -110,7 +110,7 @@ class _Edge:
         began_at = time.monotonic()
         for publisher in publishers:
             publisher.begin()
-        while sum(one.acknowledged for one in publishers) < count:
+        while sum(publisher.acknowledged for publisher in publishers) < count:
             await asyncio.sleep(_SAMPLE_SECONDS)
             memory.append(self._mebibytes())
         for publisher in publishers:
@@ -118,7 +118,7 @@ class _Edge:
         for publisher in publishers:
             await publisher.settle()
             publisher.close()
-        acknowledged = sum(one.acknowledged for one in publishers)
+        acknowledged = sum(publisher.acknowledged for publisher in publishers)
         self.acknowledged += acknowledged
         return acknowledged / (time.monotonic() - began_at), memory
 
@@ -129,7 +129,9 @@ class _Edge:
         with closing(HTTPConnection(self._metrics.netloc, timeout=_TIMEOUT)) as connection:
             connection.request("GET", self._metrics.path)
             families = text_string_to_metric_families(connection.getresponse().read().decode())
-        return next(one.samples[0].value for one in families if one.name == "sluicemq_gateway_spool_messages")
+        return next(
+            family.samples[0].value for family in families if family.name == "sluicemq_gateway_spool_messages"
+        )
 
 
 @contextmanager

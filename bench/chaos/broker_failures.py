@@ -62,7 +62,9 @@ class BrokerFailures(Chaos):
             self._timeline.violation(f"the subscribers received {count} duplicates")
         deliveries = list(self._deliveries())
         # Messages sent just before a fault are the ones that it holds up longest.
-        periods = itertools.pairwise([*(one.at - _CALM / 2 for one in self._injections), math.inf])
+        periods = itertools.pairwise(
+            [*(injection.at - _CALM / 2 for injection in self._injections), math.inf]
+        )
         for injection, period in zip(self._injections, periods, strict=True):
             injection.recovery = measure_recovery(self._probes, deliveries, *period)
         return replace(outcome, problems=self._timeline.violations)

@@ -34,10 +34,13 @@ class Deployment:
     def nodes(self) -> dict[str, Node]:
         """Where clients can connect."""
         return {
-            one.node: Node(
-                one.host, one.port, one.node.startswith("edge"), tuple(self.spools.get(one.node, ()))
+            address.node: Node(
+                address.host,
+                address.port,
+                address.node.startswith("edge"),
+                tuple(self.spools.get(address.node, ())),
             )
-            for one in self.stack.mqtt
+            for address in self.stack.mqtt
         }
 
     @contextmanager

@@ -156,7 +156,11 @@ def schedule(options: Options, targets: Mapping[str, Sequence[str]]) -> Iterator
         own = faults[options.seed % SEEDS_FOR_ALL :: SEEDS_FOR_ALL]
         first = [fault for fault in own if fault.kind in _LEADING]
         parts = itertools.cycle(
-            (first, [one for one in own if one not in first], [one for one in faults if one not in own])
+            (
+                first,
+                [fault for fault in own if fault not in first],
+                [fault for fault in faults if fault not in own],
+            )
         )
         return (fault for part in parts for fault in choice.sample(part, len(part)))
     by_name = {str(fault): fault for fault in (*faults, FLEET_STORM)}

@@ -319,7 +319,7 @@ class History:
     def failed(self, start: float, end: float, roles: Container[str], node: str = "") -> list[Failure]:
         """The failures of these roles, and of this node, that reach into a period."""
         return [
-            one
-            for one in self.failures
-            if (one.role in roles or one.component == node) and one.reaches(start, end)
+            failure
+            for failure in self.failures
+            if (failure.role in roles or failure.component == node) and failure.reaches(start, end)
         ]

@@ -213,7 +213,7 @@ class Injector:
                         return await command(*arguments)
                     await asyncio.sleep(_RETRY_SECONDS)
 
-        injection.clients_moved = sum(one.is_ready and one.node == node for one in self._roamers)
+        injection.clients_moved = sum(roamer.is_ready and roamer.node == node for roamer in self._roamers)
         await insist("nodes", "drain", node, "--wait")
         await self._components.stop(node)
         await insist("nodes", "remove", node)
@@ -291,7 +291,11 @@ class Injector:
         seconds = self._choice.uniform(
             *(_KAFKA_STOP if (node, kind) == ("kafka", STOP) else _DURATIONS[kind])
         )
-        clients = [one for one in self._roamers if one.is_ready and one.node == node and not one.plan.home]
+        clients = [
+            roamer
+            for roamer in self._roamers
+            if roamer.is_ready and roamer.node == node and not roamer.plan.home
+        ]
         if kind not in (BRIEF_STOP, STARVE):
             await self._expect_failover(injection)
         await asyncio.sleep(delay := self._choice.uniform(*_BEFORE_MOVING))

@@ -26,8 +26,8 @@ _MAX_VIOLATIONS = 5
 def faults_table(injections: Sequence[Injection]) -> Table:
     """A row for each fault, with its observed effects."""
     table = Table(Column("at s", justify="right"), "fault", Column("lasted s", justify="right"), "effects")
-    for one in injections:
-        table.add_row(f"{one.at:.0f}", str(one), f"{one.lasted:.1f}", one.effects)
+    for injection in injections:
+        table.add_row(f"{injection.at:.0f}", str(injection), f"{injection.lasted:.1f}", injection.effects)
     return table
 
 
@@ -35,11 +35,11 @@ def recovery_table(injections: Sequence[Injection]) -> Table:
     """A row for each fault whose recovery was measured."""
     headings = ("longest PUBACK s", "longest delivery s", f"deliveries resume after s (goal {GOAL:g})")
     table = Table("fault", *(Column(heading, justify="right") for heading in headings), "slowest subscriber")
-    for one in injections:
-        if recovery := one.recovery:
+    for injection in injections:
+        if recovery := injection.recovery:
             figures = recovery.acknowledgement_stall, recovery.delivery_stall, recovery.delivery_lag
             table.add_row(
-                str(one),
+                str(injection),
                 *(f"{figure:.1f}" for figure in figures),
                 recovery.slowest_subscriber + (" (goal missed)" if recovery.delivery_lag > GOAL else ""),
             )
@@ -57,8 +57,8 @@ def verdict_table(verdict: Verdict) -> Table:
             f"{len(row.violations):,}",
             _listed(row.checked),
             "\n".join(
-                f"{excuse}: {one.cases:,}, {one.events:,}, {one.most:,} of {one.bound:,}"
-                for excuse, one in row.coverage.items()
+                f"{excuse}: {covered.cases:,}, {covered.events:,}, {covered.most:,} of {covered.bound:,}"
+                for excuse, covered in row.coverage.items()
             ),
             style="bold red" if row.violations or not row.checked else None,
         )
@@ -82,9 +82,9 @@ def closing_line(outcome: Outcome) -> str:
     injections = outcome.injections
     about = (
         f"seed {outcome.options.seed}, {len(injections)} faults,"
-        f" {sum(one.failover_seconds is not None for one in injections)} router failovers,"
+        f" {sum(injection.failover_seconds is not None for injection in injections)} router failovers,"
         f" {_published(outcome):,} messages,"
-        f" {sum(one.acknowledged_offline for one in injections):,} acknowledged offline"
+        f" {sum(injection.acknowledged_offline for injection in injections):,} acknowledged offline"
     )
     if outcome.holds:
         delivered = sum(len(session.arrivals) for session in outcome.history.sessions)
@@ -109,7 +109,7 @@ def as_json(outcome: Outcome) -> dict[str, Any]:
             guarantee: {
                 "checked": row.checked,
                 "excused": row.excused,
-                "coverage": {excuse: one._asdict() for excuse, one in row.coverage.items()},
+                "coverage": {excuse: covered._asdict() for excuse, covered in row.coverage.items()},
                 "violations": len(row.violations),
             }
             for guarantee, row in outcome.verdict.rows.items()

@@ -38,11 +38,16 @@ def dropped_clients(history: History, since: float) -> Iterator[str]:
     """Describe each accepted connection of the usual clients that has ended since then without the client's doing."""
     latest: dict[str, Connection] = {}
     for session in history.sessions:
-        for one in session.connections:
-            before, latest[session.client] = latest.get(session.client), one
-            is_dropped = one.accepted_at < NEVER and one.end.startswith(CLOSED) and one.ended_at >= since
-            if is_dropped and not (before and _may_take_over(before, one)):
-                yield f"the connection of {session.client}@{one.node} was {one.end} at {one.ended_at:.1f} s"
+        for connection in session.connections:
+            before, latest[session.client] = latest.get(session.client), connection
+            is_dropped = (
+                connection.accepted_at < NEVER
+                and connection.end.startswith(CLOSED)
+                and connection.ended_at >= since
+            )
+            if is_dropped and not (before and _may_take_over(before, connection)):
+                who = f"{session.client}@{connection.node}"
+                yield f"the connection of {who} was {connection.end} at {connection.ended_at:.1f} s"
 
 
 def _may_take_over(before: Connection, retry: Connection) -> bool:

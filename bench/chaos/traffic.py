@@ -133,7 +133,7 @@ class Subscriber(Roamer):
 
     async def _prepare(self, client: Client, session_present: bool) -> None:
         changes = self._session.changes
-        if not (session_present and any(one.acknowledged_at < NEVER for one in changes)):
+        if not (session_present and any(change.acknowledged_at < NEVER for change in changes)):
             await self._change(client, self.plan.filter, self.plan.qos)
 
     async def _work(self, client: Client) -> None:

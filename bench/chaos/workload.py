@@ -121,7 +121,9 @@ class Workload:
             async with self._context.expecting(f"clients {what}"):
                 await until(lambda: all(map(condition, self.clients)))
         except StuckError as error:
-            stuck = ", ".join(f"{one.name} at {one.node}" for one in self.clients if not condition(one))
+            stuck = ", ".join(
+                f"{client.name} at {client.node}" for client in self.clients if not condition(client)
+            )
             raise StuckError(f"{error}: {stuck}") from None
 
     async def _ping_all(self) -> None:

@@ -59,8 +59,10 @@ class Backend(RetryingClient):
         """The deliveries that acknowledged commands and broadcasts still lack."""
         size, receivers = len(self._fleet.devices), self._fleet.receivers
         return sum(
-            size - len(receivers[one.key]) if one.device is None else one.device not in receivers[one.key]
-            for one in self._acknowledged
+            size - len(receivers[acknowledgement.key])
+            if acknowledgement.device is None
+            else acknowledgement.device not in receivers[acknowledgement.key]
+            for acknowledgement in self._acknowledged
         )
 
     def _queue(self, devices: list[int | None], size: int = PAYLOAD_BYTES) -> bytes:

@@ -69,7 +69,7 @@ class _Member(RetryingClient):
         self.is_ready = False
         self.pinged_at = deque[float]()
         self._pair = pair
-        self._filters = [pair.prefix + one for one in filters]
+        self._filters = [pair.prefix + filter for filter in filters]
 
     def ping(self) -> None:
         if self.is_connected:

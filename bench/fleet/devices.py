@@ -61,11 +61,12 @@ class Device(RetryingClient):
         self._awaited = {1}
         further = range(1, self._fleet.requests)
         subscribes = (
-            packets.subscribe(f"{self._topic}/set/{one}", packet_id=self._awaited_id()) for one in further
+            packets.subscribe(f"{self._topic}/set/{number}", packet_id=self._awaited_id())
+            for number in further
         )
         states = (
             packets.publish(f"{self._topic}/{name}", ONLINE, self._awaited_id(), retain=True)
-            for name in ("status", *(f"state/{one}" for one in further))
+            for name in ("status", *(f"state/{number}" for number in further))
         )
         self.send(b"".join((self._subscribe, *subscribes, *states)))
 

@@ -67,7 +67,7 @@ def release_figures(commit: str, ours: RunOutcome, release: RunOutcome) -> Itera
 def broadcast_figures(title: str, ours: RunOutcome, others: Mapping[str, RunOutcome]) -> Iterator[Figure]:
     """The phases after the quiet minute, in which the JVMs warm up, beside Mosquitto's and a release's."""
     for name, phase in list(ours.phases.items())[2:]:
-        times = {who: one.seconds for who, run in others.items() if (one := run.completed(name))}
+        times = {who: completed.seconds for who, run in others.items() if (completed := run.completed(name))}
         yield Figure(f"{name}: all devices", phase.seconds, "s", None, times, phase.cpu_text)
         for who, seconds in times.items():
             if limit := (_BROADCAST_TIMES_THE_PEER if who == MOSQUITTO else _BROADCAST_SHARE_OF_RELEASE).get(
@@ -104,13 +104,13 @@ def _phase_figures(
         is_compared = name in COMPARED_PHASES and not ours.missing
         limit = _TIMES_THE_PEER * peer.seconds if is_compared and peer and not peer.missing else None
         yield figure(
-            "until the limit" if ours.missing else "all devices", lambda one: one.seconds, "s", limit
+            "until the limit" if ours.missing else "all devices", lambda phase: phase.seconds, "s", limit
         )
-    yield figure("devices missing", lambda one: one.missing, "", 0, ours.attempts_text)
-    yield figure("CPU per device", lambda one: one.total_cpu_ms, "ms", None, ours.cpu_text)
+    yield figure("devices missing", lambda phase: phase.missing, "", 0, ours.attempts_text)
+    yield figure("CPU per device", lambda phase: phase.total_cpu_ms, "ms", None, ours.cpu_text)
     limit = None if name in _DISRUPTIONS else _BYSTANDER_P99_SECONDS
-    yield figure("bystander's p99", lambda one: one.bystander.p99, "s", limit, ours.bystander_text)
+    yield figure("bystander's p99", lambda phase: phase.bystander.p99, "s", limit, ours.bystander_text)
     if ours.backend_wait is not None:
         yield figure(
-            "a backend's longest wait", lambda one: one.backend_wait or 0, "s", _BACKEND_WAIT_SECONDS
+            "a backend's longest wait", lambda phase: phase.backend_wait or 0, "s", _BACKEND_WAIT_SECONDS
         )

@@ -136,8 +136,10 @@ async def _run(
 
 
 def _counted_drops(kafka: str) -> dict[int, int]:
-    sinks = [one for one in SettingsLog(kafka, TOPICS).read().reports() if isinstance(one, SinkState)]
-    return {one.started_at_ms: count for one in sinks if (count := one.dropped.get("queue_limit"))}
+    sinks = [
+        report for report in SettingsLog(kafka, TOPICS).read().reports() if isinstance(report, SinkState)
+    ]
+    return {sink.started_at_ms: count for sink in sinks if (count := sink.dropped.get("queue_limit"))}
 
 
 def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:

@@ -42,7 +42,7 @@ def measure_stored_firmware(folder: Path, stored: int, limit: float) -> list[Fig
 async def _run(broker: StackBroker, store: Any, stored: int, limit: float) -> list[Figure]:
     def sizes() -> tuple[int, int]:
         segments = broker.stack.data.glob("kafka/**/*.msg.persisted-*/*.log")
-        return sum(one.stat().st_size for one in segments), store.info("memory")["used_memory"]
+        return sum(segment.stat().st_size for segment in segments), store.info("memory")["used_memory"]
 
     title, size = f"256 KiB for {stored:,} stored devices", min(_SAMPLE, stored)
     await asyncio.sleep(_SETTLE_SECONDS)

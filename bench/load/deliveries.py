@@ -80,7 +80,7 @@ class Publisher:
         """Publish in one write."""
         payload = _STAMP.pack(self._number, time.perf_counter()) + self._padding
         ids = (number % MAXIMUM_PACKET_ID + 1 for number in range(self.sent, self.sent + count))
-        self.client.write(b"".join(self._head + one.to_bytes(2) + payload for one in ids))
+        self.client.write(b"".join(self._head + packet_id.to_bytes(2) + payload for packet_id in ids))
         self.sent += count
 
 
@@ -98,7 +98,7 @@ class Traffic:
     @property
     def missing(self) -> int:
         """Messages sent minus messages delivered."""
-        return sum(one.sent - one.delivered for one in self.publishers)
+        return sum(publisher.sent - publisher.delivered for publisher in self.publishers)
 
     def delivered(self, payload: bytes) -> None:
         """Count a message at a subscriber."""
@@ -169,7 +169,7 @@ async def connected(load: DeliveriesLoad) -> AsyncIterator[Traffic]:
     for client in subscribers:
         client.on_message = traffic.delivered
     yield traffic
-    for client in (*subscribers, *(one.client for one in traffic.publishers)):
+    for client in (*subscribers, *(publisher.client for publisher in traffic.publishers)):
         client.close()
     kept = [*filters, *(f"to{name}n{number}" for number in range(0 if is_clean else load.publishers))]
     await _gather(forget_session(load.host, load.subscribe_port, client_id) for client_id in kept)

@@ -127,7 +127,9 @@ async def measure(load: IngestLoad) -> Measured:
     for publisher in publishers:
         publisher.begin()
     await asyncio.sleep(load.warm_up)
-    measured = await record(load.watch, lambda: sum(one.acknowledged for one in publishers), load.seconds)
+    measured = await record(
+        load.watch, lambda: sum(publisher.acknowledged for publisher in publishers), load.seconds
+    )
     for publisher in publishers:
         publisher.stop()
     await asyncio.sleep(0.5)  # let the in-flight messages complete before disconnecting

@@ -117,7 +117,7 @@ class MixedTraffic:
             yield
             self._draining.set()
             deadline = time.monotonic() + _DRAIN_SECONDS
-            while time.monotonic() < deadline and any(one.undelivered for one in self.ledgers.values()):  # noqa: ASYNC110
+            while time.monotonic() < deadline and any(ledger.undelivered for ledger in self.ledgers.values()):  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
             for task in tasks:
                 task.cancel()

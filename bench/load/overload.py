@@ -101,7 +101,9 @@ def normal_after(samples: Iterable[Sample], since: float, limit: float) -> int |
     for sample in samples:
         latencies[math.floor(sample.sent_at - since)].append(sample.latency)
     normal = {second for second, found in latencies.items() if second >= 0 and median(found) <= limit}
-    return min((one for one in normal if normal.issuperset(range(one, one + _CALM))), default=None)
+    return min(
+        (second for second in normal if normal.issuperset(range(second, second + _CALM))), default=None
+    )
 
 
 class _Traffic:

@@ -42,7 +42,7 @@ def is_accepted(connack: bytes) -> bool:
 def subscribe(*filters: str, qos: int = 1, packet_id: int = 1) -> bytes:
     """A SUBSCRIBE."""
     return _packet(
-        0x82, packet_id.to_bytes(2) + b"".join(_field(one.encode()) + bytes([qos]) for one in filters)
+        0x82, packet_id.to_bytes(2) + b"".join(_field(filter.encode()) + bytes([qos]) for filter in filters)
     )
 
 

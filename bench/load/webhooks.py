@@ -49,10 +49,10 @@ async def measure(load: WebhookLoad) -> Measured:
 
 
 async def _fill(traffic: Traffic, each: int) -> None:
-    while any(one.completed < each for one in traffic.publishers):
-        for one in traffic.publishers:
-            if one.completed == one.sent < each:
-                one.send(min(200, each - one.sent))
+    while any(publisher.completed < each for publisher in traffic.publishers):
+        for publisher in traffic.publishers:
+            if publisher.completed == publisher.sent < each:
+                publisher.send(min(200, each - publisher.sent))
         await asyncio.sleep(0.002)
 
 
@@ -68,8 +68,8 @@ async def _serve(
         while head := await reader.readuntil(b"\r\n\r\n"):
             body = await reader.readexactly(int(head.lower().partition(b"content-length:")[2].split()[0]))
             writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
-            for one in msgspec.json.decode(body, type=list[_Document]):
-                delivered(one.payload_base64 or one.payload.encode())
+            for document in msgspec.json.decode(body, type=list[_Document]):
+                delivered(document.payload_base64 or document.payload.encode())
 
 
 if __name__ == "__main__":

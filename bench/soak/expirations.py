@@ -27,7 +27,11 @@ def shorten_expirations(kafka: str, store: str) -> None:
         admin.configure(
             {
                 name: _SEGMENTS
-                | (_COMPACTED if one.effective["cleanup.policy"] == "compact" else {"retention.ms": _KEPT_MS})
-                for name, one in topics.items()
+                | (
+                    _COMPACTED
+                    if topic.effective["cleanup.policy"] == "compact"
+                    else {"retention.ms": _KEPT_MS}
+                )
+                for name, topic in topics.items()
             }
         )

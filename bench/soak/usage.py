@@ -26,7 +26,9 @@ def process_usage(pid: int) -> Usage:
             usage[name].update({"resident": process.memory_info().rss / _MIB, **counts})
             if name.endswith(" JVM"):
                 usage[name].update(_jvm_usage(process.pid))
-    return {name: {what: round(value, 2) for what, value in one.items()} for name, one in usage.items()}
+    return {
+        name: {what: round(value, 2) for what, value in measured.items()} for name, measured in usage.items()
+    }
 
 
 def collected_usage(pid: int) -> Usage:

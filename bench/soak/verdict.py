@@ -49,7 +49,9 @@ def judge(samples: Sequence[Sample]) -> Result:
     title = f"Soak of {last.seconds / 60:.1f} minutes{state}: rollovers every {ROLLOVER_SECONDS} s, churn and traffic"
     result = Result("soak", title, [*_traffic_figures(last), *_stack_figures(samples)])
     warm = [sample for sample in samples if sample.is_warm and sample.usage]
-    series = dict.fromkeys((name, what) for one in warm for name in one.usage for what in one.usage[name])
+    series = dict.fromkeys(
+        (name, what) for sample in warm for name in sample.usage for what in sample.usage[name]
+    )
     if len(warm) < _FEWEST_SAMPLES:
         result.figures.append(
             Figure("growth", None, "", at_most(0), note="too few samples after the warm-up")
@@ -71,7 +73,7 @@ def _growth_figure(samples: Sequence[Sample], warm: Sequence[Sample], name: str,
     values = [value or 0.0 for value in found if value is not None or what not in _COLLECTED]
     third = max(1, len(values) // 3)
     early, late = values[:third], values[-third:]
-    collected = [one.collected[name][what] for one in samples if what in one.collected.get(name, {})]
+    collected = [sample.collected[name][what] for sample in samples if what in sample.collected.get(name, {})]
     target, how = tolerance.target(median(early)), ""
     if len(collected) > 1:
         early, late = collected[:1], collected[-1:]

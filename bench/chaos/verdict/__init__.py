@@ -55,7 +55,10 @@ def judge(history: History) -> Verdict:
         Guarantee.DROPS: history.drops is not None,
         Guarantee.BYSTANDERS: history.waits is not None,
     }
-    rows, used = {one: Row() for one in Guarantee if applies.get(one, True)}, Counter[Cause]()
+    rows, used = (
+        {guarantee: Row() for guarantee in Guarantee if applies.get(guarantee, True)},
+        Counter[Cause](),
+    )
     ceiling = Ceiling()
 
     def add(cases: Iterable[Case]) -> None:

@@ -22,7 +22,11 @@ def check_backup(evidence: Evidence) -> Iterator[Case]:
     history, backup = evidence.history, evidence.history.backup
     if backup is None or not backup.restored:
         return
-    resumed = {one.client for one in backup.restored if one.connections[0].session_present}
+    resumed = {
+        restored_session.client
+        for restored_session in backup.restored
+        if restored_session.connections[0].session_present
+    }
     members, case = share_members(history), Case(Guarantee.BACKUP, "sessions")
     for session in history.sessions:
         if session.is_persistent:
@@ -30,7 +34,7 @@ def check_backup(evidence: Evidence) -> Iterator[Case]:
             if session.client not in members:
                 yield from _check_queue(evidence, backup, session.client, [session])
     for group, sessions in share_groups(history).items():
-        if all(one.is_persistent for one in sessions):  # What a clean member holds is not saved.
+        if all(session.is_persistent for session in sessions):  # What a clean member holds is not saved.
             yield from _check_queue(evidence, backup, group, sessions)
     yield from _check_values(evidence, backup)
 
@@ -38,8 +42,10 @@ def check_backup(evidence: Evidence) -> Iterator[Case]:
 def _check_queue(
     evidence: Evidence, backup: Backup, name: str, sessions: Sequence[Session]
 ) -> Iterator[Case]:
-    clients, original = {one.client for one in sessions}, copies_of(sessions)
-    restored = copies_of([one for one in backup.restored if one.client in clients])
+    clients, original = {session.client for session in sessions}, copies_of(sessions)
+    restored = copies_of(
+        [restored_session for restored_session in backup.restored if restored_session.client in clients]
+    )
     queued = {
         key: message
         for session in sessions
@@ -67,13 +73,15 @@ def _check_queue(
 def _check_values(evidence: Evidence, backup: Backup) -> Iterator[Case]:
     case, began_at = Case(Guarantee.BACKUP, "retained"), backup.began_at
     readers = [session for session in backup.restored if not session.is_persistent]
-    found = {one.topic: one.number for reader in readers for one in reader.arrivals if one.retain}
+    found = {
+        arrival.topic: arrival.number for reader in readers for arrival in reader.arrivals if arrival.retain
+    }
     for topic, messages in evidence.history.published.items():
-        values = [one for one in messages if one.retain and one.acknowledged_at < began_at]
+        values = [message for message in messages if message.retain and message.acknowledged_at < began_at]
         number = found.get(topic, -1)
         if values and number >= values[-1].number:
             yield case
-        for value in (one for one in values if one.number > number):
+        for value in (later_value for later_value in values if later_value.number > number):
             causes = _at_edge(evidence, value, began_at, topic)
             if number >= 0:
                 causes += replacing(evidence.health, messages[number], value, f"{value} in the backup", 1)
@@ -84,12 +92,12 @@ def _at_edge(evidence: Evidence, message: Message, at: float, whom: str) -> list
     """The cause, if a message can still have been in an edge's spool or uplink when the backup began."""
     edge, health = message.sent_through[-1], evidence.health
 
-    def is_there(one: Message) -> bool:
-        if one.sent_through[-1] != edge or not one.acknowledged_at < at < one.delivered_at:
+    def is_there(message: Message) -> bool:
+        if message.sent_through[-1] != edge or not message.acknowledged_at < at < message.delivered_at:
             return False
-        return at < health.cluster.after(health.ready_at(one) - one.delay, IN_TRANSIT)
+        return at < health.cluster.after(health.ready_at(message) - message.delay, IN_TRANSIT)
 
     if not (evidence.history.nodes[edge].is_edge and is_there(message)):
         return []
-    bound = sum(is_there(one) for messages in evidence.history.published.values() for one in messages)
+    bound = sum(is_there(message) for messages in evidence.history.published.values() for message in messages)
     return [Cause(Excuse.AT_EDGE, f"the backup's start at {edge}, for {whom}", at, bound)]

@@ -75,15 +75,15 @@ class Row:
     @property
     def excused(self) -> Counter[str]:
         """The excused cases by exception."""
-        return Counter({excuse: one.cases for excuse, one in self.coverage.items()})
+        return Counter({excuse: covered.cases for excuse, covered in self.coverage.items()})
 
     @property
     def coverage(self) -> dict[Excuse, Coverage]:
         """For each exception that applied."""
         found: dict[Excuse, Coverage] = {}
         for cause, count in self.by_cause.most_common():
-            one = found.get(cause.excuse, Coverage(0, 0, count, cause.bound, cause.event))
-            found[cause.excuse] = one._replace(cases=one.cases + count, events=one.events + 1)
+            covered = found.get(cause.excuse, Coverage(0, 0, count, cause.bound, cause.event))
+            found[cause.excuse] = covered._replace(cases=covered.cases + count, events=covered.events + 1)
         return found
 
     def add(self, case: Case, count: int, used: Counter[Cause]) -> int:

@@ -17,12 +17,14 @@ from bench.chaos.verdict.subscriptions import covers
 def at_node(evidence: Evidence, excuse: Excuse, failure: Failure, client: str) -> Cause:
     """A failure that excuses one case for each connection that a client had meanwhile."""
     connections = (
-        one
+        connection
         for session in evidence.history.sessions
         if session.client == client
-        for one in session.connections
+        for connection in session.connections
     )
-    bound = sum(failure.reaches(one.opened_at, one.ended_at + RECENT) for one in connections)
+    bound = sum(
+        failure.reaches(connection.opened_at, connection.ended_at + RECENT) for connection in connections
+    )
     return Cause.of_failure(excuse, failure, client, bound)
 
 
@@ -44,17 +46,22 @@ def check_sessions(evidence: Evidence) -> Iterator[Case]:
 def check_wills(evidence: Evidence) -> Iterator[Case]:
     """A will is published once, its delay after any end but a DISCONNECT. Persistent QoS 2 sessions are witnesses."""
     history = evidence.history
-    connections = [(session.client, one) for session in history.sessions for one in session.connections]
+    connections = [
+        (session.client, connection) for session in history.sessions for connection in session.connections
+    ]
     for witness in history.sessions:
         filters = {change.filter for change in witness.changes if change.qos == 2 and witness.is_persistent}
         topics = {topic for topic in history.wills for filter in filters if covers(filter, topic)}
         if not topics:
             continue
         copies, clock = copies_of([witness]), evidence.health.of_all([witness])
-        for client, one in connections:
-            if one.will and one.will.topic in topics and one.ended_at > history.began_at:
-                times = [copy.arrival.at for copy in copies.get((one.will.topic, one.will.number), ())]
-                yield _check_will(evidence, clock, client, one, times)
+        for client, connection in connections:
+            if connection.will and connection.will.topic in topics and connection.ended_at > history.began_at:
+                times = [
+                    copy.arrival.at
+                    for copy in copies.get((connection.will.topic, connection.will.number), ())
+                ]
+                yield _check_will(evidence, clock, client, connection, times)
 
 
 def _later_connections(evidence: Evidence, client: str, connection: Connection) -> Iterator[Connection]:
@@ -94,8 +101,8 @@ def _check_will(
         if not is_due:
             return case
         causes = [
-            at_node(evidence, Excuse.OFFLINE_EDGE, one, client)
-            for one in health.offline_at_connect(connection)
+            at_node(evidence, Excuse.OFFLINE_EDGE, period, client)
+            for period in health.offline_at_connect(connection)
         ]
         return case.violated(f"{name} was not published", due_at).unless(*causes)
     at = times[0]

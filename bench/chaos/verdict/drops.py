@@ -66,16 +66,22 @@ def _check_either_count(evidence: Evidence, excused: Mapping[Cause, int]) -> Ite
 
 def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
     history, clock = evidence.history, evidence.health.cluster
-    queues = [one.queue for one in evidence.subscribers if not one.is_member]
-    queues += [one.queue for one in evidence.groups]
+    queues = [subscriber.queue for subscriber in evidence.subscribers if not subscriber.is_member]
+    queues += [group.queue for group in evidence.groups]
     losses: list[Loss] = []
     surplus: list[Cause] = []
     inexact: list[Cause] = []
-    for queue in (one for one in queues if one.overflows):
-        lost = [Loss(one.cause.event, one.cause.at, excused.get(one.cause, 0)) for one in queue.overflows]
+    for queue in (candidate for candidate in queues if candidate.overflows):
+        lost = [
+            Loss(overflow.cause.event, overflow.cause.at, excused.get(overflow.cause, 0))
+            for overflow in queue.overflows
+        ]
         losses += lost
-        surplus += _surplus(evidence, queue, sum(one.size for one in lost))
-        periods = [(one.absence.start, clock.after(one.absence.end, _SETTLING)) for one in queue.overflows]
+        surplus += _surplus(evidence, queue, sum(loss.size for loss in lost))
+        periods = [
+            (overflow.absence.start, clock.after(overflow.absence.end, _SETTLING))
+            for overflow in queue.overflows
+        ]
         inexact += [
             Cause.of_failure(Excuse.MISCOUNTED, failure, "the store's count", history.limits.stored)
             for failure in history.failed(0, NEVER, (STORE, GATEWAY))
@@ -86,20 +92,20 @@ def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[C
     most = sum(loss.size for loss in losses) + _ambiguous(excused)
     yield from _check_not_more(evidence, case, read, most, [*surplus, *inexact])
     read_at = history.drops[-1].at if history.drops else 0
-    settled_at = clock.after(max((one.at for one in losses), default=0), _SETTLING)
+    settled_at = clock.after(max((loss.at for loss in losses), default=0), _SETTLING)
     if read_at < settled_at:
         yield case.violated(f"the counts were last read at {read_at:.1f} s, before they were final", NEVER)
 
 
 def _surplus(evidence: Evidence, queue: Queue, lost: int) -> Iterator[Cause]:
     """What a queue can have dropped although its receiver misses nothing."""
-    window = sum(evidence.history.window(one) for one in queue.sessions if one.is_persistent)
+    window = sum(evidence.history.window(session) for session in queue.sessions if session.is_persistent)
     for (start, _), cause, *_ in queue.overflows:
-        recent = sum(start - CLOSING < one.received_at <= start for one in queue.entries)
+        recent = sum(start - CLOSING < entry.received_at <= start for entry in queue.entries)
         yield Cause(Excuse.COUNTED_UNACKNOWLEDGED, cause.event, cause.at, min(window, recent))
     unseen = sum(
-        one.received_at == NEVER and bool(queue.dropping(one.earliest, one.latest, one.gone_at))
-        for one in queue.entries
+        entry.received_at == NEVER and bool(queue.dropping(entry.earliest, entry.latest, entry.gone_at))
+        for entry in queue.entries
     )
     yield Cause(Excuse.COUNTED_NOT_OWED, f"the overflows of {queue.name}", 0, unseen - lost)
 
@@ -109,17 +115,23 @@ def _check_clean_sessions(evidence: Evidence) -> Iterator[Case]:
     queued = evidence.history.limits.queued
     clean = [subscriber for subscriber in evidence.subscribers if not subscriber.session.is_persistent]
     ended = [subscriber for subscriber in clean if subscriber.session.ended_at < NEVER]
-    unreceived = [_unreceived(evidence, one) for one in ended]
+    unreceived = [_unreceived(evidence, subscriber) for subscriber in ended]
     overflowed = [
-        one.session for one in ended if not one.is_member and one.session.connections[0].end == OVERFLOWED
+        subscriber.session
+        for subscriber in ended
+        if not subscriber.is_member and subscriber.session.connections[0].end == OVERFLOWED
     ]
     for counter, size, most in (
         ("disconnected_slow", 1, sum(count > queued for count in unreceived)),
         ("dropped_disconnected", queued, sum(unreceived) + _unreceived_at_qos_0(evidence)),
     ):
         losses = [
-            Loss(f"the overflow of {one.client} at {one.ended_at:.1f} s", one.ended_at, size)
-            for one in overflowed
+            Loss(
+                f"the overflow of {subscriber.client} at {subscriber.ended_at:.1f} s",
+                subscriber.ended_at,
+                size,
+            )
+            for subscriber in overflowed
         ]
         yield from _check_counter(evidence, counter, losses, most)
 
@@ -141,14 +153,14 @@ def _unreceived(evidence: Evidence, subscriber: Subscriber) -> int:
     """The most messages and retained copies that a node can have had left for a clean session."""
     connection = subscriber.session.connections[0]
     outages = evidence.health.outages(connection.ended_at, connection.closed_at, connection.node)
-    until = max([connection.closed_at + CLOSING, *(one.over_at for one in outages)])
+    until = max([connection.closed_at + CLOSING, *(outage.over_at for outage in outages)])
     count = 0
     for topic in subscriber.receptions:
-        for one in topic.messages:
-            if one.sent_at < until and connection.opened_at < one.routed_at:
-                count += one.max_copies - (one.number in topic.first_at)
-        if any(one.retain for one in topic.messages):
-            count += sum(one.qos is not None for one in topic.changes)
+        for message in topic.messages:
+            if message.sent_at < until and connection.opened_at < message.routed_at:
+                count += message.max_copies - (message.number in topic.first_at)
+        if any(message.retain for message in topic.messages):
+            count += sum(change.qos is not None for change in topic.changes)
     return count
 
 
@@ -157,17 +169,19 @@ def _check_clean_members(evidence: Evidence, excused: Mapping[Cause, int]) -> It
     losses = _losses(excused, Excuse.MEMBER_LEFT)
     on_lost_nodes = sum(count for cause, count in excused.items() if cause.excuse == Excuse.MEMBER_LOST)
     surplus = [
-        Cause.of_end(Excuse.COUNTED_UNACKNOWLEDGED, one, one.connections[-1], _just_received(evidence, one))
+        Cause.of_end(
+            Excuse.COUNTED_UNACKNOWLEDGED, member, member.connections[-1], _just_received(evidence, member)
+        )
         for group in evidence.groups
-        for one in group.members
-        if one.ended_at < NEVER
+        for member in group.members
+        if member.ended_at < NEVER
     ]
     most = on_lost_nodes + sum(loss.size for loss in losses) + _ambiguous(excused)
     yield from _check_counter(evidence, "shared_dropped_sent", losses, most, surplus)
 
 
 def _just_received(evidence: Evidence, member: Session) -> int:
-    count = sum(one.qos == 2 and one.at > member.ended_at - RECENT for one in member.arrivals)
+    count = sum(arrival.qos == 2 and arrival.at > member.ended_at - RECENT for arrival in member.arrivals)
     return min(count, evidence.history.window(member))
 
 
@@ -178,9 +192,9 @@ def _check_counter(
         return counts.counters.get(counter, 0)
 
     unreported = [
-        Cause.of_failure(Excuse.MISCOUNTED, failure, f"{counter} and {one.event}", one.size)
-        for one in losses
-        for failure in evidence.history.failed(one.at, one.at + _UNREPORTED, (GATEWAY, EDGE))
+        Cause.of_failure(Excuse.MISCOUNTED, failure, f"{counter} and {loss.event}", loss.size)
+        for loss in losses
+        for failure in evidence.history.failed(loss.at, loss.at + _UNREPORTED, (GATEWAY, EDGE))
     ]
     case = Case(Guarantee.DROPS, counter)
     yield from _check_counted(evidence, case, read, losses, unreported)
@@ -198,14 +212,16 @@ def _check_counted(
     expected = 0
     for loss in sorted(losses, key=attrgetter("at")):
         due_at = evidence.health.cluster.after(loss.at, DUE)
-        counted = max((read(one) for one in evidence.history.drops or () if one.at <= due_at), default=0)
+        counted = max(
+            (read(reading) for reading in evidence.history.drops or () if reading.at <= due_at), default=0
+        )
         short = max(0, min(loss.size, expected + loss.size - counted))
         expected += loss.size - short
         uncounted = case.violated(
             f"{case.kind} had counted {counted} at {due_at:.1f} s, {short} too few for {loss.event}", due_at
         )
         yield from repeat(case, loss.size - short)
-        yield from repeat(uncounted.unless(*(one for one in inexact if one.at < due_at)), short)
+        yield from repeat(uncounted.unless(*(cause for cause in inexact if cause.at < due_at)), short)
 
 
 def _check_not_more(

@@ -33,7 +33,7 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
         yield case
         if len(arrivals) == 1:
             continue
-        message, copies = reception.messages[number], [Copy(session, one) for one in arrivals]
+        message, copies = reception.messages[number], [Copy(session, arrival) for arrival in arrivals]
         of_receiver = partial(resent_to, evidence, subscriber)
         of_cluster = partial(_made_by_failure, evidence, subscriber, message, copies)
         for copy, causes in explain_repeats(
@@ -77,7 +77,7 @@ def _made_by_failure(
     session, deadlines, arrival = subscriber.session, subscriber.deadlines, copy.arrival
     if deadlines.is_late(message, arrival.at):
         return []
-    earlier = [one for one in copies if one.arrival.at < arrival.at]
+    earlier = [copy for copy in copies if copy.arrival.at < arrival.at]
     if any(other.arrival.qos == arrival.qos for other in earlier):
         return []
     failures = []
@@ -86,7 +86,7 @@ def _made_by_failure(
             failures += evidence.health.outages(connection.ended_at, connection.ended_at, connection.node)
     return [
         Cause.of_failure(
-            Excuse.BOTH_LEVELS, one, session.client, deadlines.exposed(one.began_at, one.over_at)
+            Excuse.BOTH_LEVELS, failure, session.client, deadlines.exposed(failure.began_at, failure.over_at)
         )
-        for one in failures
+        for failure in failures
     ]

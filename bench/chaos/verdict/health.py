@@ -42,13 +42,13 @@ _DELIVERING = (GATEWAY, ROUTER, KAFKA, STORE)
 
 
 def _periods(failures: Iterable[Failure], aftermath: float = AFTERMATH) -> list[Period]:
-    return [Period(one.began_at, one.ended_at + aftermath) for one in failures]
+    return [Period(failure.began_at, failure.ended_at + aftermath) for failure in failures]
 
 
 def busy(session: Session) -> list[Period]:
     """When a slow client was busy with a message."""
     slow = session.arrivals if session.receive_maximum == 1 else ()
-    return [Period(one.at, one.at + one.pause + _TURN) for one in slow]
+    return [Period(arrival.at, arrival.at + arrival.pause + _TURN) for arrival in slow]
 
 
 class Health:
@@ -59,15 +59,15 @@ class Health:
         self._outages = sorted((*history.failures, *history.offline), key=attrgetter("began_at"))
         self.cluster = Clock(_periods([*history.failed(0, NEVER, _DELIVERING), *history.stalls]))
         """Whoever the receiver is."""
-        self._edges = _periods(one for one in self._outages if one.role == EDGE)
+        self._edges = _periods(outage for outage in self._outages if outage.role == EDGE)
         self._clocks: dict[int, Clock] = {}
 
     def outages(self, start: float, end: float, node: str, roles: Container[str] = ()) -> list[Failure]:
         """As `History.failed`, with the times in which a spooling edge was offline."""
         return [
-            one
-            for one in self._outages
-            if (one.component == node or one.role in roles) and one.reaches(start, end)
+            outage
+            for outage in self._outages
+            if (outage.component == node or outage.role in roles) and outage.reaches(start, end)
         ]
 
     def absences(self, session: Session) -> list[Period]:
@@ -76,7 +76,7 @@ class Health:
 
     def unattended(self, session: Session) -> list[Period]:
         """When the cluster can have taken a session for offline. Presence shows which connections it has given up."""
-        doubtful = [one for one in session.connections if self._may_be_given_up(one)]
+        doubtful = [connection for connection in session.connections if self._may_be_given_up(connection)]
         return self._absences(session, doubtful, 0)
 
     def _may_be_given_up(self, connection: Connection) -> bool:
@@ -88,14 +88,22 @@ class Health:
 
     @cached_property
     def _lost(self) -> set[str | None]:
-        return {one.change.user for one in self._history.presence or () if one.change.reason == NODE_LOST}
+        return {
+            arrival.change.user
+            for arrival in self._history.presence or ()
+            if arrival.change.reason == NODE_LOST
+        }
 
     def _absences(self, session: Session, doubtful: Iterable[Connection], aftermath: float) -> list[Period]:
-        connected = [Period(one.accepted_at, one.ended_at) for one in session.connections]
+        connected = [
+            Period(connection.accepted_at, connection.ended_at) for connection in session.connections
+        ]
         cut_off = [
-            Period(max(start, one.accepted_at), min(end, one.ended_at))
-            for one in doubtful
-            for start, end in _periods(self.outages(one.accepted_at, one.ended_at, one.node), aftermath)
+            Period(max(start, connection.accepted_at), min(end, connection.ended_at))
+            for connection in doubtful
+            for start, end in _periods(
+                self.outages(connection.accepted_at, connection.ended_at, connection.node), aftermath
+            )
         ]
         return outside(outside([*outside(connected), *cut_off]))
 
@@ -118,9 +126,9 @@ class Health:
     def ready_at(self, message: Message) -> float:
         """When the cluster has a message, and its delay is over. An edge's outage holds up its spool and its writes."""
         at = message.acknowledged_at
-        for one in self._outages:
-            if one.component in message.sent_through and one.reaches(message.sent_at, at + RECENT):
-                at = max(at, one.over_at)
+        for outage in self._outages:
+            if outage.component in message.sent_through and outage.reaches(message.sent_at, at + RECENT):
+                at = max(at, outage.over_at)
         return at + message.delay
 
     def may_follow(self, older: Message, newer: Message) -> bool:
@@ -166,5 +174,5 @@ class Deadlines:
 
     @cached_property
     def _times(self) -> tuple[list[float], list[float]]:
-        messages = [one for topic in self._topics for one in topic if one.sent_at >= self._since]
-        return sorted(one.sent_at for one in messages), sorted(map(self.due_at, messages))
+        messages = [message for topic in self._topics for message in topic if message.sent_at >= self._since]
+        return sorted(message.sent_at for message in messages), sorted(map(self.due_at, messages))

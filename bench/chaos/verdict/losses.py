@@ -115,6 +115,10 @@ def _released_at(session: Session, at: float) -> float:
     """The end of the SUBSCRIBE that is open at a time, if any. QoS 0 waits for its retained messages."""
     for change in session.changes:
         if change.qos is not None and change.sent_at <= at < change.acknowledged_at:
-            ends = (one.ended_at for one in session.connections if one.ended_at >= change.sent_at)
+            ends = (
+                connection.ended_at
+                for connection in session.connections
+                if connection.ended_at >= change.sent_at
+            )
             at = max(at, min(change.acknowledged_at, *ends, NEVER))
     return at

@@ -39,7 +39,7 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
         causes = []
         if not any(map(message.precedes, ahead)):
             excuse = Excuse.SPOOLED if message.spooled_by else Excuse.DUE_TOGETHER
-            bound = sum(not one.precedes(ahead[0]) for one in messages[: ahead[0].number])
+            bound = sum(not earlier.precedes(ahead[0]) for earlier in messages[: ahead[0].number])
             causes = [Cause(excuse, f"the publish of {ahead[0]}, for {client}", ahead[0].sent_at, bound)]
         elif evidence.health.may_follow(message, ahead[-1]) and not _was_assured(
             subscriber, reception, message, arrival

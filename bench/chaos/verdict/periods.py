@@ -24,7 +24,7 @@ class Period(NamedTuple):
 def outside(periods: Iterable[Period]) -> list[Period]:
     """The times from 0 on that none of the periods covers, in order."""
     gaps, covered_until = [], 0.0
-    for start, end in sorted(one for one in periods if one.start < one.end):
+    for start, end in sorted(period for period in periods if period.start < period.end):
         if covered_until < start:
             gaps.append(Period(covered_until, start))
         covered_until = max(covered_until, end)

@@ -27,7 +27,12 @@ def check_presence(evidence: Evidence) -> Iterator[Case]:
     """Every connection is reported once, in order and in time, and each client's last message is true."""
     history = evidence.history
     witness = next(
-        (one for one in history.sessions if one.changes and one.changes[0].filter == PRESENCE), None
+        (
+            candidate
+            for candidate in history.sessions
+            if candidate.changes and candidate.changes[0].filter == PRESENCE
+        ),
+        None,
     )
     if history.presence is None or witness is None:
         return
@@ -44,7 +49,7 @@ def check_presence(evidence: Evidence) -> Iterator[Case]:
         arrivals = list(firsts[client].values())
         yield from _check_order(arrivals)
         yield from _check_causes(evidence, clock, arrivals, own)
-        connections = [one for session in own for one in session.connections]
+        connections = [connection for session in own for connection in session.connections]
         yield from _check_connections(evidence, clock, client, arrivals, connections)
 
 
@@ -88,7 +93,9 @@ def _check_causes(
     evidence: Evidence, clock: Clock, arrivals: Sequence[PresenceArrival], sessions: Sequence[Session]
 ) -> Iterator[Case]:
     case, history = Case(Guarantee.PRESENCE, "causes"), evidence.history
-    by_user = {one.user: (session, one) for session in sessions for one in session.connections}
+    by_user = {
+        connection.user: (session, connection) for session in sessions for connection in session.connections
+    }
     for arrival in arrivals:
         change = arrival.change
         if change.user not in by_user or by_user[change.user][1].node != change.node:
@@ -127,11 +134,13 @@ def _closing(
 ) -> Iterator[Cause]:
     """Why a connection can be reported `offline` while its client still uses it."""
     # A slow client finds the end behind the message that waits in its socket.
-    if connection.ended_at <= at + RECENT + 2 * max((one.pause for one in session.arrivals), default=0):
+    if connection.ended_at <= at + RECENT + 2 * max(
+        (arrival.pause for arrival in session.arrivals), default=0
+    ):
         yield Cause.of_end(Excuse.UNNOTICED, session, connection, 1)
-    for one in evidence.health.outages(connection.opened_at, at, connection.node, (GATEWAY, KAFKA)):
-        if at <= clock.after(one.over_at, DUE):
-            yield at_node(evidence, Excuse.NODE_LOST, one, session.client)
+    for outage in evidence.health.outages(connection.opened_at, at, connection.node, (GATEWAY, KAFKA)):
+        if at <= clock.after(outage.over_at, DUE):
+            yield at_node(evidence, Excuse.NODE_LOST, outage, session.client)
 
 
 def _check_connections(
@@ -142,20 +151,26 @@ def _check_connections(
     connections: Sequence[Connection],
 ) -> Iterator[Case]:
     case, position, began_at = Case(Guarantee.PRESENCE, "connections"), 0, evidence.history.began_at
-    announced = [one.change.user for one in arrivals if one.change.state == ONLINE]
-    for one in (one for one in connections if one.opened_at > began_at):  # Before, nobody had subscribed.
-        name = f"the connection {one.user}@{one.node} at {one.opened_at:.1f} s"
-        if one.accepted_at == NEVER:  # Only the broker knows whether it had accepted the client, and when.
-            causes = [Cause(Excuse.NO_CONNACK, name, one.opened_at, 1)]
+    announced = [arrival.change.user for arrival in arrivals if arrival.change.state == ONLINE]
+    for connection in (
+        connection for connection in connections if connection.opened_at > began_at
+    ):  # Before, nobody had subscribed.
+        name = f"the connection {connection.user}@{connection.node} at {connection.opened_at:.1f} s"
+        if (
+            connection.accepted_at == NEVER
+        ):  # Only the broker knows whether it had accepted the client, and when.
+            causes = [Cause(Excuse.NO_CONNACK, name, connection.opened_at, 1)]
         else:
-            outages = evidence.health.offline_at_connect(one)
+            outages = evidence.health.offline_at_connect(connection)
             causes = [at_node(evidence, Excuse.OFFLINE_EDGE, outage, client) for outage in outages]
-        if one.user not in announced:
-            yield case.violated(f"{name} was not reported", _due_at(clock, one, ONLINE)).unless(*causes)
-        elif one.user not in announced[position:]:
+        if connection.user not in announced:
+            yield case.violated(f"{name} was not reported", _due_at(clock, connection, ONLINE)).unless(
+                *causes
+            )
+        elif connection.user not in announced[position:]:
             yield case.violated(f"{name} was reported before an earlier one").unless(*causes)
         else:
-            position = position if causes else announced.index(one.user, position)
+            position = position if causes else announced.index(connection.user, position)
             yield case
     case, last = Case(Guarantee.PRESENCE, "last messages"), connections[-1]
     if last.opened_at > began_at:

@@ -63,11 +63,11 @@ class Queue:
     def dropping(self, appended_at: float, routed_at: float, gone_at: float) -> list[Cause]:
         """The overflows, latest first, that can have dropped what was appended between the first two times."""
         return [
-            one.cause
-            for one in reversed(self.overflows)
-            if one.absence.overlaps(appended_at, gone_at)
-            and one.since < routed_at
-            and self._is_in_excess(one, appended_at)
+            overflow.cause
+            for overflow in reversed(self.overflows)
+            if overflow.absence.overlaps(appended_at, gone_at)
+            and overflow.since < routed_at
+            and self._is_in_excess(overflow, appended_at)
         ]
 
     def _is_in_excess(self, overflow: Overflow, appended_at: float) -> bool:
@@ -82,9 +82,9 @@ class Queue:
         for absence in self._absences() if len(self.entries) > limit else ():
             since = self._parked_since(absence) if self._group else -NEVER
             waiting = [
-                one.latest
-                for one in self.entries
-                if absence.overlaps(one.earliest, one.gone_at) and since < one.latest
+                entry.latest
+                for entry in self.entries
+                if absence.overlaps(entry.earliest, entry.gone_at) and since < entry.latest
             ]
             # At the limit, those that were received but not acknowledged exceed it.
             if len(waiting) >= limit:
@@ -96,10 +96,14 @@ class Queue:
     def _parked_since(self, absence: Period) -> float:
         """Older messages are with members, and safe from the limit, unless some were just being handed over."""
         delays = self._history.failed(absence.start, absence.start, (GATEWAY, KAFKA, STORE))
-        since = min([absence.start, *(one.began_at for one in delays)]) - RECENT
+        since = min([absence.start, *(delay.began_at for delay in delays)]) - RECENT
         for member in self.sessions:
-            moves = [at for one in member.connections for at in (one.accepted_at, one.ended_at)]
-            returns = [member.ended_at, *(one.sent_at for one in member.changes if one.qos is None)]
+            moves = [
+                at
+                for connection in member.connections
+                for at in (connection.accepted_at, connection.ended_at)
+            ]
+            returns = [member.ended_at, *(change.sent_at for change in member.changes if change.qos is None)]
             if any(since < at < absence.start for at in moves) or any(
                 since < at < absence.end for at in returns
             ):
@@ -109,12 +113,14 @@ class Queue:
     @cached_property
     def entries(self) -> list[Entry]:
         """Everything that may have been in it."""
-        if not any(one.is_persistent and not one.is_application for one in self.sessions):
+        if not any(session.is_persistent and not session.is_application for session in self.sessions):
             return []
         if self._group:
             return list(self._shared_entries())
         return [
-            entry for one in receptions(self._history, self.sessions[0]) for entry in self._own_entries(one)
+            entry
+            for reception in receptions(self._history, self.sessions[0])
+            for entry in self._own_entries(reception)
         ]
 
     def _absences(self) -> list[Period]:
@@ -129,7 +135,7 @@ class Queue:
         copies = copies_of(self.sessions)
         for topic, messages in self._history.published.items():
             for message in messages if covers(self._group, topic) else ():
-                times = [one.arrival.at for one in copies.get((topic, message.number), ())]
+                times = [copy.arrival.at for copy in copies.get((topic, message.number), ())]
                 yield from self._entries_of(message, times, self._deadlines.due_at(message))
 
     def _own_entries(self, reception: Reception) -> Iterator[Entry]:
@@ -148,11 +154,11 @@ class Queue:
             if arrived or max(reception.levels(message.sent_at - _ROUTED_ON, message.routed_at)) > 0:
                 yield from self._entries_of(message, arrived, gone_at)
         if any(message.retain for message in reception.messages):  # Each SUBSCRIBE queues a copy.
-            subscribes = [one for one in reception.changes if one.qos]
-            next_at = [*(one.sent_at for one in subscribes[1:]), NEVER]
+            subscribes = [change for change in reception.changes if change.qos]
+            next_at = [*(subscribe.sent_at for subscribe in subscribes[1:]), NEVER]
             for change, until in zip(subscribes, next_at, strict=False):
                 due_at = self._deadlines.clock.after(change.sent_at, DUE)
-                copies = (one.at for one in reception.arrivals if one.retain)
+                copies = (arrival.at for arrival in reception.arrivals if arrival.retain)
                 at = next((at for at in copies if change.sent_at < at <= min(due_at, until)), NEVER)
                 yield Entry(change.sent_at, change.acknowledged_at, at, min(at, due_at))
 
@@ -168,7 +174,7 @@ def most_copies(history: History) -> Counter[tuple[str, int]]:
     """By topic and number, the most live copies in one session. A resent message was published no more often."""
     most = Counter[tuple[str, int]]()
     for session in history.sessions:
-        most |= Counter((one.topic, one.number) for one in session.arrivals if not one.retain)
+        most |= Counter((arrival.topic, arrival.number) for arrival in session.arrivals if not arrival.retain)
     return most
 
 

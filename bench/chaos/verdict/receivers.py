@@ -55,18 +55,23 @@ class Evidence:
         history, health = self.history, self.health
         for name, members in share_groups(history).items():
             topics = [messages for topic, messages in history.published.items() if covers(name, topic)]
-            deadlines = Deadlines(health, health.of_all(one for one in members if one.is_persistent), topics)
+            deadlines = Deadlines(
+                health, health.of_all(member for member in members if member.is_persistent), topics
+            )
             yield Group(
                 name, members, deadlines, Queue(history, health, deadlines, self._publishes, members, name)
             )
 
     def _subscribers(self) -> Iterator[Subscriber]:
         history, health = self.history, self.health
-        members = {one.client for group in self.groups for one in group.members}
+        members = {member.client for group in self.groups for member in group.members}
         for session in history.sessions:
             if session.changes or session.arrivals:
                 received = list(receptions(history, session))
-                topics, since = [one.messages for one in received], session.connections[0].opened_at
+                topics, since = (
+                    [reception.messages for reception in received],
+                    session.connections[0].opened_at,
+                )
                 deadlines = Deadlines(health, health.of(session), topics, since)
                 queue = Queue(history, health, deadlines, self._publishes, [session])
                 yield Subscriber(session, received, session.client in members, deadlines, queue)

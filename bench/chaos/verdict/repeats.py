@@ -34,7 +34,9 @@ Copies = Mapping[tuple[str, int], Sequence[Copy]]
 def copies_of(members: Sequence[Session]) -> Copies:
     """What some sessions received between them."""
     copies = defaultdict(list)
-    arrived = (Copy(member, one) for member in members for one in member.arrivals if one.number >= 0)
+    arrived = (
+        Copy(member, arrival) for member in members for arrival in member.arrivals if arrival.number >= 0
+    )
     for copy in sorted(arrived, key=lambda copy: copy.arrival.at):
         copies[copy.arrival.topic, copy.arrival.number].append(copy)
     return dict(copies)
@@ -94,14 +96,16 @@ def explain_repeats(
     unused_resends, not_resent, used = resends(message, receiver), [copies[0]], set[Cause]()
     for index, copy in enumerate(copies[1:], 1):
         causes: list[Cause] = []
-        if copy.arrival.qos == 2 and any(one.arrival.qos == 2 for one in copies[:index]):
+        if copy.arrival.qos == 2 and any(earlier.arrival.qos == 2 for earlier in copies[:index]):
             pass
         elif unused_resends and not deadlines.is_late(message, copy.arrival.at):
             causes = [unused_resends.pop()]
         else:
             failures = [cause for cause in of_cluster(copy) if cause not in used][:1]
-            if earlier := next((one for one in not_resent if of_receiver(one, copy)), None):
-                not_resent = [one for one in not_resent if one is not earlier]
+            if earlier := next(
+                (first_copy for first_copy in not_resent if of_receiver(first_copy, copy)), None
+            ):
+                not_resent = [first_copy for first_copy in not_resent if first_copy is not earlier]
                 causes = of_receiver(earlier, copy)
             else:
                 used.update(failures)

@@ -22,18 +22,23 @@ _Place = tuple[int, int | None]
 def check_retained(evidence: Evidence) -> Iterator[Case]:
     """Check all sessions."""
     values = {
-        topic: [one for one in sent if one.retain] for topic, sent in evidence.history.published.items()
+        topic: [message for message in sent if message.retain]
+        for topic, sent in evidence.history.published.items()
     }
     for subscriber in evidence.subscribers:
         for reception in subscriber.receptions:
             subscribes = [
-                one for one in reception.changes if one.qos is not None and not parse_share(one.filter)
+                change
+                for change in reception.changes
+                if change.qos is not None and not parse_share(change.filter)
             ]
             yield from _check_progress(evidence.health, reception)
             yield from _check_copies(evidence, subscriber, reception, subscribes)
             for change in subscribes:
                 earlier = [
-                    one for one in values[reception.messages[0].topic] if one.acknowledged_at < change.sent_at
+                    value
+                    for value in values[reception.messages[0].topic]
+                    if value.acknowledged_at < change.sent_at
                 ]
                 if earlier and change.qos and change.acknowledged_at < NEVER:
                     yield _check_read(evidence, subscriber, reception, change, earlier)
@@ -57,34 +62,40 @@ def _check_read(
     """For a new subscription, the value is due before any message of its topic that was published after the SUBACK."""
     messages, asked_at, current = reception.messages, subscribe.sent_at, values[-1]
     clock, is_new = subscriber.deadlines.clock, _is_new(reception, subscribe)
-    later = (one.at for one in reception.live if messages[one.number].sent_at > subscribe.acknowledged_at)
+    later = (
+        arrival.at
+        for arrival in reception.live
+        if messages[arrival.number].sent_at > subscribe.acknowledged_at
+    )
     overtaken_at, deadline = next(later, NEVER) if is_new else NEVER, clock.after(asked_at, DUE)
     due_at = min(overtaken_at, deadline)
 
     def arrived(until: float) -> list[Message]:
-        found = (messages[one.number] for one in reception.arrivals if asked_at < one.at <= until)
-        return [one for one in found if one.retain]
+        found = (messages[arrival.number] for arrival in reception.arrivals if asked_at < arrival.at <= until)
+        return [message for message in found if message.retain]
 
     case = Case(Guarantee.RETAINED, "new subscriptions" if is_new else "repeated SUBSCRIBEs")
-    if any(one.number >= current.number for one in arrived(due_at)):
+    if any(value.number >= current.number for value in arrived(due_at)):
         return case
     event = f"the SUBSCRIBE of {subscriber.session.client} at {asked_at:.1f} s"
     causes, topics = [], len(subscriber.receptions)
     until = max(end for start, end in reception.held() if start <= subscribe.acknowledged_at)
     if until < min(due_at, clock.after(subscribe.acknowledged_at, IN_TRANSIT)):
-        open_reads = sum(one.sent_at <= until < clock.after(one.sent_at, DUE) for one in reception.changes)
+        open_reads = sum(
+            change.sent_at <= until < clock.after(change.sent_at, DUE) for change in reception.changes
+        )
         end = subscriber.release(until, topics * open_reads)
         # Equal causes share one bound, and the same end also releases live messages.
         causes.append(end._replace(event=f"{end.event}, for retained copies"))
-    for one in arrived(due_at):
-        causes += replacing(evidence.health, one, current, event, 1)
-    stored = [one for one in values if not _may_be_in_spool(evidence, one, asked_at)]
-    if not stored or any(one.number >= stored[-1].number for one in arrived(due_at)):
+    for value in arrived(due_at):
+        causes += replacing(evidence.health, value, current, event, 1)
+    stored = [value for value in values if not _may_be_in_spool(evidence, value, asked_at)]
+    if not stored or any(value.number >= stored[-1].number for value in arrived(due_at)):
         causes.append(Cause(Excuse.VALUE_IN_SPOOL, event, asked_at, topics))
     if overtaken_at < deadline:
-        if any(one.retain and one.sent_at < overtaken_at for one in messages[current.number + 1 :]):
+        if any(later.retain and later.sent_at < overtaken_at for later in messages[current.number + 1 :]):
             causes.append(Cause(Excuse.REPLACED, event, asked_at, topics))
-        has_followed = any(one.number >= current.number for one in arrived(deadline)) or until < deadline
+        has_followed = any(value.number >= current.number for value in arrived(deadline)) or until < deadline
         if has_followed and 2 * _routed(subscriber, asked_at, overtaken_at) >= evidence.history.limits.queued:
             causes.append(Cause(Excuse.HALF_QUEUE, event, asked_at, topics))
     causes += subscriber.queue.dropping(asked_at, subscribe.acknowledged_at, due_at)
@@ -125,7 +136,9 @@ def _check_race(
 
 
 def _routed(subscriber: Subscriber, start: float, end: float) -> int:
-    return sum(start < one.delivered_at <= end for topic in subscriber.receptions for one in topic.messages)
+    return sum(
+        start < message.delivered_at <= end for topic in subscriber.receptions for message in topic.messages
+    )
 
 
 def _is_new(reception: Reception, subscribe: Change) -> bool:
@@ -147,8 +160,12 @@ def _check_copies(
 ) -> Iterator[Case]:
     """Each SUBSCRIBE brings one copy, and one of each value that was published while it took effect."""
     case, session = Case(Guarantee.RETAINED, "copies"), subscriber.session
-    copies = [Copy(session, one) for one in reception.arrivals if one.retain]
-    deadlines = [subscriber.deadlines.clock.after(one.sent_at, DUE) for one in subscribes] if copies else []
+    copies = [Copy(session, arrival) for arrival in reception.arrivals if arrival.retain]
+    deadlines = (
+        [subscriber.deadlines.clock.after(subscribe.sent_at, DUE) for subscribe in subscribes]
+        if copies
+        else []
+    )
     latest: dict[int, Copy] = {}
     repeats = []
     for copy in copies:
@@ -156,22 +173,26 @@ def _check_copies(
         repeats.append((copy.arrival, resent_to(evidence, subscriber, earlier, copy) if earlier else []))
     answered: dict[_Place, list[_Place]] = {}
     for arrival, causes in sorted(
-        repeats, key=lambda one: bool(one[1])
+        repeats, key=lambda repeat: bool(repeat[1])
     ):  # Those without an excuse choose first.
         value = reception.messages[arrival.number]
         asked = [
-            (index, one)
-            for index, one in enumerate(subscribes)
-            if one.sent_at < arrival.at <= deadlines[index]
+            (index, subscribe)
+            for index, subscribe in enumerate(subscribes)
+            if subscribe.sent_at < arrival.at <= deadlines[index]
         ]
         places: list[_Place] = [(index, None) for index, _ in asked]
-        places = [(index, value.number) for index, one in asked if _has_raced(evidence, value, one)] + places
+        places = [
+            (index, value.number) for index, subscribe in asked if _has_raced(evidence, value, subscribe)
+        ] + places
         if _assign(places, answered, set()):
             yield case
             continue
-        for _, one in asked:
-            for failure in evidence.history.failed(one.sent_at, one.acknowledged_at, (GATEWAY, KAFKA)):
-                whom = f"{value.topic} and the SUBSCRIBE of {session.client} at {one.sent_at:.1f} s"
+        for _, subscribe in asked:
+            for failure in evidence.history.failed(
+                subscribe.sent_at, subscribe.acknowledged_at, (GATEWAY, KAFKA)
+            ):
+                whom = f"{value.topic} and the SUBSCRIBE of {session.client} at {subscribe.sent_at:.1f} s"
                 causes.append(Cause.of_failure(Excuse.READ_AGAIN, failure, whom, 1))
         unasked = f"the copy of {value.described} for {session.receiver(arrival)} answers no SUBSCRIBE"
         yield case.violated(unasked).unless(*causes)
@@ -212,7 +233,7 @@ def _check_progress(health: Health, reception: Reception) -> Iterator[Case]:
             yield case
             continue
         # It comes live once for each publish, and as a copy for each SUBSCRIBE.
-        bound = message.max_copies + sum(one.qos is not None for one in reception.changes)
+        bound = message.max_copies + sum(change.qos is not None for change in reception.changes)
         whom = f"{session.client} from {session.connections[arrival.connection].opened_at:.1f} s"
         causes = replacing(health, message, before, whom, bound)
         yield case.violated(

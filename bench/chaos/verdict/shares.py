@@ -28,8 +28,11 @@ def check_shares(evidence: Evidence) -> Iterator[Case]:
     """Check all groups."""
     dispatching = evidence.health.of_all(())
     for group in evidence.groups:
-        copies, persistent = copies_of(group.members), [one for one in group.members if one.is_persistent]
-        periods = [period for one in persistent for period in held(one.changes, one.ended_at)]
+        copies, persistent = (
+            copies_of(group.members),
+            [candidate for candidate in group.members if candidate.is_persistent],
+        )
+        periods = [period for member in persistent for period in held(member.changes, member.ended_at)]
         since = min((start for start, end in periods if end == NEVER), default=NEVER)
         for topic, messages in evidence.history.published.items():
             for message in messages if covers(group.name, topic) else ():
@@ -88,14 +91,14 @@ def _dispatched_again(
     evidence: Evidence, group: Group, message: Message, first: Copy, copy: Copy
 ) -> list[Cause]:
     """A dispatcher saves its progress just after its write, which precedes the first arrival."""
-    if message.qos == 2 or all(one.is_application for one in group.members):
+    if message.qos == 2 or all(candidate.is_application for candidate in group.members):
         return []
     deadlines, causes = group.deadlines, []
-    for one in evidence.history.failed(message.sent_at, first.arrival.at + RECENT, (GATEWAY, KAFKA)):
-        if one.began_at <= copy.arrival.at <= deadlines.clock.after(one.over_at, DUE):
-            exposed = deadlines.exposed(one.began_at - RECENT, one.over_at)
-            causes.append(Cause.of_failure(Excuse.DISPATCHED_AGAIN, one, group.name, exposed))
-            causes.append(Cause.of_failure(Excuse.WRITTEN_AGAIN, one, group.name, min(exposed, _BATCH)))
+    for failure in evidence.history.failed(message.sent_at, first.arrival.at + RECENT, (GATEWAY, KAFKA)):
+        if failure.began_at <= copy.arrival.at <= deadlines.clock.after(failure.over_at, DUE):
+            exposed = deadlines.exposed(failure.began_at - RECENT, failure.over_at)
+            causes.append(Cause.of_failure(Excuse.DISPATCHED_AGAIN, failure, group.name, exposed))
+            causes.append(Cause.of_failure(Excuse.WRITTEN_AGAIN, failure, group.name, min(exposed, _BATCH)))
     return causes
 
 
@@ -105,17 +108,21 @@ def _ending_with_members(
     """The members that may have had a message when their sessions ended or their nodes went."""
     history, sent_at = evidence.history, message.sent_at
     later = (
-        copies.get((message.topic, one.number))
-        for one in history.published[message.topic]
-        if message.precedes(one)
+        copies.get((message.topic, published.number))
+        for published in history.published[message.topic]
+        if message.precedes(published)
     )
     overtaken_at = min((arrived[0].arrival.at for arrived in later if arrived), default=NEVER)
     # By then it had reached a member's node, unless a failure or a storm held it up.
     until = overtaken_at + RECENT
     delays = [*history.failed(sent_at, until, (GATEWAY, EDGE, KAFKA, STORE)), *history.stalls]
-    until = max([until, *(one.over_at for one in delays if one.reaches(sent_at, until))])
+    until = max([until, *(delay.over_at for delay in delays if delay.reaches(sent_at, until))])
     until = min(until, dispatching.after(evidence.health.ready_at(message), DUE))
-    ended = [one for one in group.members if one.ended_at < NEVER and one.connections[-1].opened_at <= until]
+    ended = [
+        candidate
+        for candidate in group.members
+        if candidate.ended_at < NEVER and candidate.connections[-1].opened_at <= until
+    ]
     for member in (member for member in ended if message.qos == 2 or not member.is_persistent):
         connection = member.connections[-1]
         for failure in evidence.health.outages(sent_at, until, connection.node):
@@ -135,14 +142,28 @@ def _check_offline(evidence: Evidence, group: Group, member: Session, copies: Co
     """A member has kept a message if it returns to find it unsent, although another got much newer ones meanwhile."""
     case, published = Case(Guarantee.NO_LOSS, "offline members"), evidence.history.published
     firsts = [
-        (published[topic][number], one[0]) for (topic, number), one in copies.items() if topic in published
+        (published[topic][number], copies_of_message[0])
+        for (topic, number), copies_of_message in copies.items()
+        if topic in published
     ]
-    for left, back in pairwise(one for one in member.connections if one.accepted_at < NEVER):
+    for left, back in pairwise(
+        connection for connection in member.connections if connection.accepted_at < NEVER
+    ):
         # A CONNECT that got no CONNACK may have resumed the session.
-        back_at = next(one.opened_at for one in member.connections if one.opened_at > left.opened_at)
-        gone_at = max(one.closed_at for one in member.connections if one.accepted_at <= left.accepted_at)
+        back_at = next(
+            connection.opened_at for connection in member.connections if connection.opened_at > left.opened_at
+        )
+        gone_at = max(
+            connection.closed_at
+            for connection in member.connections
+            if connection.accepted_at <= left.accepted_at
+        )
         # The node tells the session's owner, which returns the messages. Their CONNECTs show how busy they are.
-        returned_at = gone_at + RECENT + 2 * max(one.accepted_at - one.opened_at for one in (left, back))
+        returned_at = (
+            gone_at
+            + RECENT
+            + 2 * max(connection.accepted_at - connection.opened_at for connection in (left, back))
+        )
         served = [
             message
             for message, first in firsts
@@ -155,7 +176,7 @@ def _check_offline(evidence: Evidence, group: Group, member: Session, copies: Co
             for message, first in firsts
             if first.connection is back
             and not first.arrival.dup
-            and any(one.topic == message.topic and message.precedes(one) for one in served)
+            and any(later.topic == message.topic and message.precedes(later) for later in served)
         ]
         yield case
         for message, at in kept:
@@ -170,13 +191,13 @@ def _keeping(
 ) -> Iterator[Cause]:
     """Why an old message can reach a member after its return."""
     exposed = group.deadlines.exposed
-    for other in (one for one in group.members if one is not member):
-        departures = [one.ended_at for one in other.connections]
-        departures += [one.sent_at for one in other.changes if one.qos is None]
+    for other in (candidate for candidate in group.members if candidate is not member):
+        departures = [connection.ended_at for connection in other.connections]
+        departures += [change.sent_at for change in other.changes if change.qos is None]
         for at in departures:
             if left.closed_at < at <= arrived_at:
                 yield Cause(
                     Excuse.PASSED_ON, f"the departure of {other.client} at {at:.1f} s", at, exposed(at, at)
                 )
-    for one in evidence.health.outages(left.ended_at, back_at, left.node, (GATEWAY, KAFKA, STORE)):
-        yield Cause.of_failure(Excuse.KEPT, one, member.client, exposed(left.ended_at, one.over_at))
+    for outage in evidence.health.outages(left.ended_at, back_at, left.node, (GATEWAY, KAFKA, STORE)):
+        yield Cause.of_failure(Excuse.KEPT, outage, member.client, exposed(left.ended_at, outage.over_at))

@@ -51,8 +51,10 @@ class Reception:
 
     def overtaken_at(self, message: Message, qos: int) -> float:
         """When a message that must follow this one first arrived live, at this QoS or above."""
-        later = (one for one in self.live if one.number > message.number and one.qos >= qos)
-        return next((one.at for one in later if message.precedes(self.messages[one.number])), NEVER)
+        later = (arrival for arrival in self.live if arrival.number > message.number and arrival.qos >= qos)
+        return next(
+            (arrival.at for arrival in later if message.precedes(self.messages[arrival.number])), NEVER
+        )
 
     def levels(self, start: float, end: float) -> set[int]:
         """Every highest QoS that the matching subscriptions may have had in a period, or `UNSUBSCRIBED`."""

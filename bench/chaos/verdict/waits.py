@@ -28,10 +28,13 @@ def check_waits(evidence: Evidence) -> Iterator[Case]:
     for session in evidence.history.sessions:
         clients[session.client].append(session)
     for client, sessions in clients.items():
-        connections = [one for session in sessions for one in session.connections]
-        connects = [_Request(one.opened_at, one.ended_at + _RETRY, one.accepted_at) for one in connections]
-        changes = [one for session in sessions for one in _changes(session)]
-        reading = [one for session in sessions for one in busy(session)]
+        connections = [connection for session in sessions for connection in session.connections]
+        connects = [
+            _Request(connection.opened_at, connection.ended_at + _RETRY, connection.accepted_at)
+            for connection in connections
+        ]
+        changes = [change for session in sessions for change in _changes(session)]
+        reading = [period for session in sessions for period in busy(session)]
         connack, suback = Case(Guarantee.SESSIONS, "CONNACKs"), Case(Guarantee.SUBSCRIPTIONS, "SUBACKs")
         yield from _check_requests(evidence, connack, f"a CONNACK for {client}", connects)
         yield from _check_requests(evidence, suback, f"a SUBACK or UNSUBACK for {client}", changes, reading)
@@ -39,15 +42,17 @@ def check_waits(evidence: Evidence) -> Iterator[Case]:
     for topic, messages in evidence.history.published.items():
         case = Case(Guarantee.ACKNOWLEDGEMENTS, "in time")
         clock = evidence.health.of_all(clients.get(evidence.history.publishers.get(topic, ""), ()))
-        for one in messages:
-            if one.acknowledged_at < NEVER:  # Otherwise the check of acknowledgements fails.
-                subject = f"the acknowledgement of {one.described}"
-                yield _in_time(case, subject, one.acknowledged_at, clock.after(one.sent_at, DUE))
+        for message in messages:
+            if message.acknowledged_at < NEVER:  # Otherwise the check of acknowledgements fails.
+                subject = f"the acknowledgement of {message.described}"
+                yield _in_time(case, subject, message.acknowledged_at, clock.after(message.sent_at, DUE))
 
 
 def _changes(session: Session) -> Iterator[_Request]:
     for change in session.changes:
-        ends = (one.ended_at for one in session.connections if one.ended_at >= change.sent_at)
+        ends = (
+            connection.ended_at for connection in session.connections if connection.ended_at >= change.sent_at
+        )
         yield _Request(change.sent_at, next(ends, change.sent_at), change.acknowledged_at)
 
 
@@ -55,18 +60,18 @@ def _check_requests(
     evidence: Evidence, case: Case, subject: str, requests: Sequence[_Request], stops: Sequence[Period] = ()
 ) -> Iterator[Case]:
     """The attempts before an answer are one wait, so that a client's timeout hides nothing."""
-    waiting = (Period(one.sent_at, min(one.given_up_at, one.answered_at)) for one in requests)
+    waiting = (Period(request.sent_at, min(request.given_up_at, request.answered_at)) for request in requests)
     starting = Period(0, evidence.history.began_at)
     clock = Clock([*evidence.health.of_all(()).stops, starting, *stops, *outside(waiting)])
     since = NEVER
-    for one in requests:
-        if one.answered_at < starting.end:
+    for request in requests:
+        if request.answered_at < starting.end:
             since = NEVER
             continue
-        since = min(since, one.sent_at)
-        if one.answered_at < NEVER or one is requests[-1]:
+        since = min(since, request.sent_at)
+        if request.answered_at < NEVER or request is requests[-1]:
             yield _in_time(
-                case, f"{subject}, asked for at {since:.1f} s,", one.answered_at, clock.after(since, DUE)
+                case, f"{subject}, asked for at {since:.1f} s,", request.answered_at, clock.after(since, DUE)
             )
             since = NEVER
 
@@ -77,10 +82,10 @@ def _check_takeovers(evidence: Evidence, client: str, connections: Sequence[Conn
     for index, old in enumerate(connections):
         if old.end != ABANDONED:
             continue
-        taken_at = min((one.accepted_at for one in connections[index + 1 :]), default=NEVER)
+        taken_at = min((later.accepted_at for later in connections[index + 1 :]), default=NEVER)
         # TCP doubles its pauses, so a node that was cut off can stay silent for as long again.
         outages = health.outages(old.ended_at, clock.after(taken_at, DUE), old.node)
-        due_at = clock.after(taken_at, DUE + sum(one.ended_at - one.began_at for one in outages))
+        due_at = clock.after(taken_at, DUE + sum(outage.ended_at - outage.began_at for outage in outages))
         name = f"the connection of {client}@{old.node} at {old.opened_at:.1f} s"
         if old.closed_at == NEVER:
             yield case.violated(f"{name} stayed open", due_at)
