@@ -217,6 +217,9 @@ class NodeSubscriptions:
 
         def compared(differing: Container[bytes]) -> None:
             self._watchdog.check()
+            # The session may have moved with a connection that was given up before it had rewritten the records.
+            if connection.move is None and any(key in differing for key in by_key):
+                self._note_move(connection, writes.add())
             for key, subscription in by_key.items():
                 if key not in differing:
                     self._registry.confirm(connection, subscription)

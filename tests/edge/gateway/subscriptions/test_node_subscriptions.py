@@ -12,6 +12,7 @@ from contracts.link.subscriptions import CheckSubscriptions
 from contracts.session_event import Granted, Subscription
 from edge.gateway.connections.connection import Connection
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
+from tests.live.peers import eventually
 
 KEPT = (Subscription("a/b", 0), Subscription("a/#", 2))
 
@@ -63,6 +64,17 @@ async def test_a_resume_on_the_same_node_waits_only_for_the_barrier() -> None:
     assert done == []
     await harness.coordinator.catch_up()
     assert (done, harness.log.records) == (["resumed"], [])
+
+
+@pytest.mark.parametrize("node", ["gw1", "gw2"])
+async def test_a_move_counts_although_its_first_connection_was_given_up(node):
+    """That connection's grant has made this the session's node, so the next grant does not say `moved`."""
+    harness, client = logged(), FakeClient(".*")
+    harness.coordinator.write("c", "a/b", node, 0, kind="device")
+    harness.coordinator.ends = (7,)
+    done = resume(harness, client)
+    await eventually(lambda: done, "the session has resumed")
+    assert (client.move and client.move.floors) == ((6,) if node == "gw2" else None)
 
 
 async def test_a_resume_without_subscriptions_does_not_wait() -> None:
