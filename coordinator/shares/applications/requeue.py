@@ -1,4 +1,4 @@
-"""Writes the messages that members were not sent back to their shared-subscription topic, marked for their group."""
+"""Addresses a message that a member was not sent to its shared-subscription topic, marked for its group."""
 
 from __future__ import annotations
 
