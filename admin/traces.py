@@ -12,10 +12,10 @@ from admin.errors import KafkaUnavailableError
 from contracts import trace_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import TraceSwitch
-from kafkaio import Kafka, KafkaException, TopicPartition
+from kafkaio import Kafka, KafkaError, KafkaException, TopicPartition
 from kafkaio.batches import follow
-from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
+from kafkaio.writing import Writer
 from sluicemq.formats.errors import RecordError
 
 _TIMEOUT_SECONDS = 15.0
@@ -82,20 +82,16 @@ class Trace:
 
     def _switch(self, until_ms: int) -> None:
         key, value = trace_record.encode_switch(TraceSwitch(self.id, self._client_id, self._filter, until_ms))
-        failed: list[KafkaException] = []
-        producer = new_producer(self._kafka)
-        producer.produce(
-            self._topics.traces, value, key,
-            on_delivery=lambda error, _: failed.append(KafkaException(error)) if error else None,
-        )  # fmt: skip
-        if producer.flush(_TIMEOUT_SECONDS):
-            raise KafkaUnavailableError(
-                f"Kafka at {self._kafka} does not answer: check that it is running and reachable."
-            )
-        if failed:
-            raise self._failed(failed[0])
+        try:
+            Writer(self._kafka).write(self._topics.traces, key, value)
+        except KafkaException as error:
+            raise self._failed(error) from None
 
     def _failed(self, error: KafkaException) -> KafkaUnavailableError:
+        if error.args[0].code() == KafkaError._MSG_TIMED_OUT:
+            return KafkaUnavailableError(
+                f"Kafka at {self._kafka} does not answer: check that it is running and reachable."
+            )
         reason = error.args[0].str()
         return KafkaUnavailableError(
             f"Cannot use the trace topics at {self._kafka} ({reason}): check --topic-prefix, and"

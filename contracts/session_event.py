@@ -154,7 +154,7 @@ class ConnectRequested:
     is_stranger: bool = False
     """Whether it has an integration's client id, but is no integration that resumes its session."""
     may_repeat: bool = False
-    """Whether its node understands `Rejected.wants_repeat`. It is set only in the first request of a Clean Start."""
+    """Whether its node understands `Rejected.wants_repeat`. It is set only in the first request of a connection."""
 
     @property
     def received_at_ms(self) -> int:
@@ -191,7 +191,7 @@ class ConnectionEnded:
 
 @dataclass(frozen=True, slots=True)
 class WillBegun:
-    """Only from gateways before 0.2.0, which published wills themselves: the node is about to publish one."""
+    """Only from gateways before 0.2.0, which announced a will before they published it themselves. It is ignored."""
 
     connection: str
     at_ms: int

@@ -74,7 +74,7 @@ class StoredWill:
     due_at_ms: int | None = None
     """When to publish it unless the session resumes; None while the connection's node is responsible for it."""
     begun_at_ms: int | None = None
-    """When its node began to publish it, by the node's clock; None if it has not."""
+    """Only from releases before 0.2.0, and ignored."""
 
 
 @dataclass(frozen=True, slots=True)

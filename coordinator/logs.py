@@ -91,5 +91,10 @@ def report(done: Done | None, error: KafkaError | None, message: Message) -> Non
         return
     if error is not None:
         done(Result(error.str()))
-    else:  # a retry that Kafka recognized as a duplicate has no offset
-        done(Result() if message.offset() is None else Result(None, *position_of(message)))
+    else:
+        done(result_of(message))
+
+
+def result_of(written: Message) -> Result:
+    """Where a record is. A retry that Kafka recognized as a duplicate has no offset."""
+    return Result() if written.offset() is None else Result(None, *position_of(written))

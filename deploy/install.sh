@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs SluiceMQ into its own folder, for the images and the systemd units.
-#   install.sh /opt/sluicemq dist/sluicemq-0.5.0-py3-none-any.whl spark,postgresql
+#   install.sh /opt/sluicemq dist/sluicemq-0.6.0-py3-none-any.whl spark,postgresql
 # FOLDER/bin has the commands. With the extra "spark", FOLDER/spark is a SPARK_HOME with the Kafka connector, and
 # FOLDER/jobs has the job files at paths that do not depend on the Python version. "delta" adds the Delta Lake jars.
 # PYTHON selects the interpreter (default: python3). CONSTRAINTS names the file with the dependencies' versions

@@ -37,14 +37,14 @@ from contracts.partitioner import partition_of
 from contracts.publish_record import routes_header
 from contracts.routed_record import decode_route
 from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
-from kafkaio.batches import poll_batch
+from kafkaio.batches import offset_of, poll_batch
 from kafkaio.clients import new_consumer
-from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.ended_applications import EndedApplications
 from kafkaio.metadata_requests import request_leaders
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
+from kafkaio.writing import Record, driver_writer
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import PROBE, ROUTES, Headers
 from sluicemq.kafka.timeouts import round_trip
@@ -421,9 +421,10 @@ class DrainBarrier:
         headers = {audience: self._headers(audience, partitions) for audience in audiences}
         key = probe_record.PROBE_KEY.encode()
         records = [
-            Record(self.topics.publishes, source, key, b"", headers[audience]) for audience, source in places
+            Record(self.topics.publishes, key, b"", headers[audience], source) for audience, source in places
         ]
-        return dict(zip(places, driver_writer(self.bootstrap).write(records, is_over), strict=True))
+        written = driver_writer(self.bootstrap).write_all(records, is_over)
+        return dict(zip(places, map(offset_of, written), strict=True))
 
     def _headers(self, audience: Audience, partitions: Mapping[str, int]) -> Headers:
         first = audience[0]

@@ -8,8 +8,12 @@ from kafkaio.offsets import Offsets
 
 log = logging.getLogger(__name__)
 
-MARKERS_IN_A_ROW = 4
-"""Transaction markers explain a jump of this many offsets. Retention deletes whole segments."""
+_MARKERS_IN_A_ROW = 4
+
+
+def may_be_gap(position: int, next_offset: int) -> bool:
+    """Whether a reader has jumped further than transaction markers explain. Retention deletes whole segments."""
+    return next_offset > position + _MARKERS_IN_A_ROW
 
 
 def deleted_unread(offsets: Offsets, topic: str, partition: int, position: int) -> int:

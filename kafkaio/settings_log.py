@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable
 from contextlib import suppress
 
@@ -14,16 +13,13 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import RULES_KEY_PREFIX, OrderingRules
 from contracts.state_record import ComponentState
 from contracts.tenant_record import TenantRecords
-from contracts.wall_clock import epoch_ms
-from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from kafkaio.writing import Record, Writer
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.connection import Kafka
 from sluicemq.kafka.errors import KafkaAccessError, KafkaIOError, KafkaNotReadyError
-from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, START_SECONDS, round_trip
-
-_POLL = 0.1  # seconds
+from sluicemq.kafka.timeouts import START_SECONDS
 
 
 class SettingsLog:
@@ -112,28 +108,12 @@ class SettingsLog:
 
     def append(self, records: Iterable[tuple[bytes, bytes | None]]) -> None:
         """Append keys and values durably."""
-        reports: list[KafkaError | None] = []
-        producer = new_producer(self.kafka)
-        trip = round_trip(self.kafka)
-        began_at = time.monotonic()
         try:
-            for key, value in records:
-                producer.produce(
-                    self.topics.states,
-                    value,
-                    key,
-                    0,
-                    on_delivery=lambda error, _: reports.append(error),
-                    timestamp=epoch_ms(),
-                )
-            while producer.flush(_POLL):
-                if time.monotonic() - began_at > trip.limit(START_SECONDS, CONNECT_ROUND_TRIPS):
-                    raise KafkaException(KafkaError(KafkaError._MSG_TIMED_OUT))
+            Writer(self.kafka).write_all(
+                Record(self.topics.states, key, value, partition=0) for key, value in records
+            )
         except KafkaException as error:
             raise self._failure("Write", error.args[0]) from None
-        for failure in reports:
-            if failure is not None:
-                raise self._failure("Write", failure)
 
     def _failure(self, operation: str, error: KafkaError) -> KafkaIOError:
         what = f"the cluster's settings and ordering rules in {self.topics.states}"

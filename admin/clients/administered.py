@@ -22,7 +22,6 @@ from admin.clients.publishing import MessagePublisher, Publisher
 from admin.clients.queued import QueueCounter, QueuedMessages
 from admin.clients.topic_watch import TopicWatch, read_publishes
 from admin.clients.view import ClusterView, follow_cluster
-from admin.clients.writing import Writer
 from contracts import delayed_record
 from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
 from contracts.kafka_topics import KafkaTopics
@@ -32,6 +31,7 @@ from contracts.session_record import CONNECTED
 from contracts.subscription_record import SubscriptionRecord
 from identity.changes import record_change
 from kafkaio import Kafka
+from kafkaio.writing import Writer
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.mount_points import MountPoint, split_client_id
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter

@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 import threading
-import time
 import uuid
-from collections.abc import Iterator, Sequence
-from contextlib import closing
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from functools import partial
 from typing import Protocol
 
+from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from admin.clients.writing import Writer
 from contracts import command_answer, session_event
 from contracts.command_answer import CommandAnswer
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import CommandGiven, Subscription
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.batches import follow
-from kafkaio.offsets import Offsets, from_end
+from kafkaio import Kafka, KafkaException
+from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
+from kafkaio.writing import Record, Writer
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
@@ -69,14 +69,23 @@ class Commands:
             ClusterTimeoutError: The command was written but not answered in time; it may still take effect.
         """
         given = CommandGiven(uuid.uuid4().hex, action, tuple(subscriptions), tuple(filters))
+        request = Record(self._topics.session_requests, client_id.encode(), session_event.encode(given))
+        seconds = partial(round_trip(self._kafka).limit, TIMEOUT_SECONDS, ROUND_TRIPS)
+        answers = ask(
+            self._kafka, self._writer, request, self._topics.command_answers, given.command, seconds
+        )
         try:
             self._ensure_topic()
-            start = from_end(self._kafka, self._topics.command_answers)
-            self._writer.write(self._topics.session_requests, client_id.encode(), session_event.encode(given))
-            with closing(follow(self._kafka, start)) as answers:
-                return self._await(answers, given.command)
+            with closing(answers):
+                for answer in answers:
+                    with suppress(RecordError):  # malformed, or from a newer version
+                        return command_answer.decode(answer.key(), answer.value())
         except (KafkaException, KafkaNotReadyError) as error:
             raise NotReadyError(f"cannot send the command through Kafka at {self._kafka}: {error}") from error
+        raise ClusterTimeoutError(
+            f"no gateway has answered within {seconds():.0f} s, and the command may still take effect: "
+            "check that a coordinator or combined gateway is running, and that the client's node reaches Kafka"
+        )
 
     def newest_publishes(self) -> tuple[int, ...]:
         """Return the last offset of each partition of `tbmq.msg.all`.
@@ -96,21 +105,3 @@ class Commands:
             if not self._has_topic:
                 create_topics(self._kafka, [self._topics.of_commands()])
                 self._has_topic = True
-
-    def _await(self, answers: Iterator[Message | None], command: str) -> CommandAnswer:
-        began_at = time.monotonic()
-        kafka = round_trip(self._kafka)
-        while time.monotonic() - began_at < (seconds := kafka.limit(TIMEOUT_SECONDS, ROUND_TRIPS)):
-            message = next(answers)
-            if message is None:
-                continue
-            try:
-                answer = command_answer.decode(message.key(), message.value())
-            except RecordError:  # malformed, or from a newer version
-                continue
-            if answer.command == command:
-                return answer
-        raise ClusterTimeoutError(
-            f"no gateway has answered within {seconds:.0f} s, and the command may still take effect: "
-            "check that a coordinator or combined gateway is running, and that the client's node reaches Kafka"
-        )

@@ -13,7 +13,6 @@ from typing import Protocol
 
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError, RejectedError
-from admin.clients.writing import Writer
 from contracts import delayed_record, publish_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
@@ -23,6 +22,7 @@ from kafkaio import Kafka, KafkaException, TopicPartition
 from kafkaio.batches import follow
 from kafkaio.records import record_headers
 from kafkaio.topics import partition_count
+from kafkaio.writing import Writer
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.system_topics import SYSTEM_PREFIX

@@ -22,9 +22,9 @@ from identity.changes import MOST_ITEMS, record_change
 from kafkaio import Kafka, KafkaError, KafkaException, Message
 from kafkaio.batches import offset_of
 from kafkaio.offsets import Offsets
-from kafkaio.producing import BatchWriter
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
+from kafkaio.writing import Record, Writer
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.errors import KafkaIOError
@@ -143,7 +143,7 @@ class DeadLetters:
         ids = list[str]()
         is_complete = False
         try:
-            with self._kafka_errors(), closing(BatchWriter(self._kafka)) as writer:
+            with self._kafka_errors(), closing(Writer(self._kafka)) as writer:
                 while batch := [letter.document for letter in islice(remaining, _BATCH)]:
                     count += len(batch)
                     ids += [letter.id for letter in batch[: MOST_ITEMS - len(ids)]]
@@ -157,22 +157,12 @@ class DeadLetters:
                 )
         return count
 
-    def _append(self, writer: BatchWriter, batch: list[Document]) -> None:
+    def _append(self, writer: Writer, batch: list[Document]) -> None:
         queue = self._topics.application(self._client_id)
-        reports = list[KafkaError | None]()
-        with writer.batch() as produce:
-            for letter in batch:
-                try:
-                    produce(
-                        queue,
-                        letter.payload_bytes,
-                        _KEY,
-                        headers=resent_headers(self._name, letter),
-                        on_delivery=lambda error, _: reports.append(error),
-                    )
-                except KafkaException as error:
-                    reports.append(error.args[0])
-        if errors := [error for error in reports if error is not None]:
+        records = [
+            Record(queue, _KEY, letter.payload_bytes, resent_headers(self._name, letter)) for letter in batch
+        ]
+        if errors := [outcome for outcome in writer.try_all(records) if isinstance(outcome, KafkaError)]:
             if errors[0].code() == KafkaError.MSG_SIZE_TOO_LARGE:
                 raise RejectedError(
                     "a dead letter is larger than a Kafka record may be: resend the others by their offsets"

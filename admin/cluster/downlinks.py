@@ -10,7 +10,6 @@ import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
-from admin.clients.writing import Writer
 from admin.cluster.states import StateReader, StateView
 from contracts import typed_json
 from contracts.kafka_topics import KafkaTopics
@@ -18,6 +17,7 @@ from contracts.router_record import REMOVALS, Removal
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException
 from kafkaio.preflight import denied_topics
+from kafkaio.writing import Writer
 
 WAIT_SECONDS = 120
 """The router needs a rollover, which loads its whole table."""

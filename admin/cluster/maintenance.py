@@ -6,7 +6,6 @@ from contextlib import nullcontext
 
 from admin.clients.errors import ConflictError, NotFoundError, RejectedError
 from admin.clients.outcomes import recorded
-from admin.clients.writing import Writer
 from admin.cluster.downlinks import paused_target
 from admin.cluster.states import ALIVE, StateView
 from admin.cluster.uplinks import unforwarded_records
@@ -19,6 +18,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import COORDINATOR, gateway_key
 from kafkaio import Kafka
 from kafkaio.edge_records import StoredEdge, read_edges
+from kafkaio.writing import Writer
 from sluicemq.formats.errors import ContractError
 
 

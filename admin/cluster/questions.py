@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 import uuid
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 
+from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError
-from admin.clients.writing import Writer
 from admin.cluster.states import ALIVE, StateView
 from contracts import client_activity, command_answer, hook_trial, typed_json
 from contracts.client_activity import ActivityWanted, ClientActivity
@@ -16,8 +16,7 @@ from contracts.hook_trial import TrialResult, TrialWanted
 from contracts.kafka_topics import KafkaTopics
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException, Message
-from kafkaio.batches import follow
-from kafkaio.offsets import from_end
+from kafkaio.writing import Record, Writer
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
@@ -46,7 +45,7 @@ class Questions:
         wanted = ActivityWanted(uuid.uuid4().hex, client_id, topic)
         node_round_trip = (running[node].kafka_round_trip_ms or 0) / 1_000
         seconds = _NODE_SECONDS + _NODE_ROUND_TRIPS * node_round_trip
-        request = self._topics.disconnects(node), *client_activity.encode_request(wanted)
+        request = Record(self._topics.disconnects(node), *client_activity.encode_request(wanted))
         answer = self._ask(f"its node {node}", request, self._topics.command_answers, wanted.command, seconds)
         try:
             return command_answer.decode(answer.key(), answer.value()).activity or ClientActivity()
@@ -57,26 +56,21 @@ class Questions:
         """What the active router's hooks do. The request's id and time are filled in here."""
         wanted = replace(wanted, id=uuid.uuid4().hex, at_ms=epoch_ms())
         topic = self._topics.of_hook_trials().name
-        request = topic, hook_trial.REQUEST_KEY, typed_json.dump(wanted)
+        request = Record(topic, hook_trial.REQUEST_KEY, typed_json.dump(wanted))
         answer = self._ask("the router", request, topic, wanted.id, hook_trial.SECONDS)
         result = hook_trial.decode_result(answer.value())
         if result.failure is not None:
             raise ConflictError(f"the router cannot try its hooks: {result.failure}")
         return result
 
-    def _ask(
-        self, who: str, request: tuple[str, bytes, bytes], answers_topic: str, answer_key: str, seconds: float
-    ) -> Message:
-        seconds = round_trip(self._kafka).limit(seconds)
+    def _ask(self, who: str, request: Record, answers_topic: str, answer_key: str, seconds: float) -> Message:
+        limit = partial(round_trip(self._kafka).limit, seconds)
         try:
-            start = from_end(self._kafka, answers_topic)
-            self._writer.write(*request)
-            deadline = time.monotonic() + seconds
-            with closing(follow(self._kafka, start)) as answers:
-                while time.monotonic() < deadline:
-                    answer = next(answers)
-                    if answer is not None and answer.key() == answer_key.encode():
-                        return answer
+            with closing(
+                ask(self._kafka, self._writer, request, answers_topic, answer_key, limit)
+            ) as answers:
+                for answer in answers:
+                    return answer
         except (KafkaException, KafkaNotReadyError) as error:
             raise NotReadyError(f"cannot ask {who} through Kafka at {self._kafka}: {error}") from error
-        raise ClusterTimeoutError(f"{who} has not answered within {seconds:.0f} s")
+        raise ClusterTimeoutError(f"{who} has not answered within {limit():.0f} s")

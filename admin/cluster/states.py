@@ -10,7 +10,6 @@ from typing import Protocol
 
 from typing_extensions import override
 
-from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
 from contracts import state_record, tenant_record
 from contracts.cluster_settings import KEY_PREFIX, RecordedSettings
@@ -27,6 +26,7 @@ from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPa
 from kafkaio.batches import Batch, last_per_key, offset_of
 from kafkaio.offsets import Offsets
 from kafkaio.reader import LogReader
+from kafkaio.writing import Writer
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.timeouts import START_SECONDS, round_trip
 

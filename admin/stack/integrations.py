@@ -10,7 +10,6 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from admin.clients.writing import Writer
 from admin.kafka_errors import admin_errors
 from admin.stack.data_folder import DataFolder
 from admin.stack.gateway import MqttAddress
@@ -25,6 +24,7 @@ from configuration.integrations.values import Secret, Table
 from configuration.sections.listeners import ListenerSection
 from contracts.state_record import IntegrationState, integration_key
 from kafkaio.settings_log import SettingsLog
+from kafkaio.writing import Writer
 
 WORKER, KAFKA_JOB = "integrations", "kafka-integrations"
 """The parts' names."""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import logging
 
-from admin.clients.writing import Writer
 from admin.stack.sink import Sinks
 from contracts import state_record
 from contracts.record_format import NEWEST_FORMAT
 from contracts.state_record import SinkState
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException
+from kafkaio.writing import Writer
 
 _INTERVAL_SECONDS = 30.0
 """Readers allow three intervals, so a sink has 90 s to start."""

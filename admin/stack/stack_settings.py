@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
 
+from admin.cluster.formats import old_components
+from admin.cluster.states import StateView
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.stack.data_folder import DataFolder
@@ -14,7 +16,7 @@ from configuration.cluster_settings import CLIENT_TYPES, parse_client_type
 from configuration.model import upper_case_environment
 from contracts.cluster_settings import STORE, RecordedSetting
 from contracts.record_format import NEWEST_FORMAT, Sharing, format_in, newest_format, sharing_in
-from contracts.state_record import EDGE, GatewayState, unresponsive_after
+from contracts.state_record import GatewayState, unresponsive_after
 from contracts.wall_clock import epoch_ms
 from kafkaio.agreement import Agreement
 from kafkaio.settings_log import SettingsLog
@@ -71,11 +73,10 @@ def record_settings(
 
 def _is_upgrade_due(log: SettingsLog) -> bool:
     """An old node that has joined the stack's Kafka may still wait for it, however old its report is."""
-    return format_in(log.settings) < NEWEST_FORMAT and all(
-        report.is_stopped or report.role == EDGE or report.record_format >= NEWEST_FORMAT
-        for report in log.reports()
-        if isinstance(report, GatewayState)
-    )
+    if format_in(log.settings) >= NEWEST_FORMAT:
+        return False
+    nodes = [report for report in log.reports() if isinstance(report, GatewayState)]
+    return not old_components(StateView.of(nodes))
 
 
 def _is_own(log: SettingsLog, name: str, author: str) -> bool:

@@ -10,7 +10,7 @@ those that still matter on `CoordinatorChanged`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple, Protocol
 
@@ -56,7 +56,17 @@ Done = Callable[[Result], None]
 class InboundMessage:
     """A message on its way to `tbmq.msg.all`. The sender subclasses it to receive the result."""
 
-    __slots__ = ("client_id", "connection_id", "exchange", "headers", "payload", "qos", "retain", "topic")
+    __slots__ = (
+        "awaited",
+        "client_id",
+        "connection_id",
+        "exchange",
+        "headers",
+        "payload",
+        "qos",
+        "retain",
+        "topic",
+    )
 
     topic: str
     """As published, including a `$delayed/` prefix."""
@@ -70,6 +80,8 @@ class InboundMessage:
     """Empty if no client published it."""
     exchange: int
     """The packet id of a persistent session's QoS 2 publish, otherwise 0. The coordinator logs that exchange."""
+    awaited: Mapping[int, int] | None
+    """For the coordinator: how far it had read the subscription log when the message began to wait."""
 
     def __init__(
         self,
@@ -90,6 +102,7 @@ class InboundMessage:
         self.client_id = client_id
         self.connection_id = connection_id
         self.exchange = exchange
+        self.awaited = None
 
     def postpone(self) -> bool:
         """Called when it must wait for the router in this process's memory. False rejects it instead."""

@@ -138,7 +138,8 @@ class Scheduler(GroupRole[DelayedPartition]):
         messages = [self._message(record, now_ms) for _, record in found]
         finished: list[bytes] = []
         ready: list[Prepared] = []
-        for (key, record), outcome in zip(found, self._publisher.prepare(messages), strict=True):
+        outcomes = self._publisher.prepare(messages, lambda index: position_of(found[index][1]))
+        for (key, record), outcome in zip(found, outcomes, strict=True):
             client_id = h.first(record_headers(record), h.CLIENT_ID) or b""
             if outcome is None or partition.timers.is_blocked(client_id):
                 partition.timers.postpone(

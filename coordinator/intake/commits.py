@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
-from functools import partial
 from itertools import chain
 
 from contracts import session_event
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.link.envelope import wrap
 from contracts.link.leases import Committed, encode_edge
-from contracts.link.port import Log
+from contracts.link.port import Log, Result
 from coordinator.context import CoordinatorContext
 from coordinator.intake.partition import IntakePartition
 from coordinator.intake.sources import Effects, Source, Uplink
-from coordinator.logs import report
+from coordinator.logs import result_of
 from coordinator.node_topics import node_topic
 from coordinator.publishing.batch_publisher import BatchPublisher
-from kafkaio import TopicPartition
+from kafkaio import KafkaError, TopicPartition
 from kafkaio.groups.role import GroupBatch
-from kafkaio.producing import BatchWriter
 from kafkaio.recipient_lists import Acknowledgement
 from kafkaio.transactions import Transaction
+from kafkaio.writing import Record, Writer
+
+log = logging.getLogger(__name__)
 
 
 class Commits:
@@ -32,7 +34,7 @@ class Commits:
         self._logs = context.logs
         self._publisher = publisher
         self._lists = context.lists
-        self._plain = BatchWriter(context.kafka)
+        self._plain = Writer(context.kafka)
         self._destinations = context.destinations
 
     def answer_topics(self, uplink: Uplink) -> list[KafkaTopic]:
@@ -71,22 +73,21 @@ class Commits:
 
     def _write_subscriptions(self, decided: Mapping[Source, Effects]) -> None:
         """Outside the transaction, which would hold up every node's barrier. A successor repeats them in order."""
-        with self._plain.batch() as produce:
-            for effects in decided.values():
-                for sequence, record in effects.subscriptions:
-                    done = (
-                        partial(effects.results.__setitem__, sequence)
-                        if sequence in effects.results
-                        else None
-                    )
-                    topic, partition = self._logs.destination(record.log, record.key)
-                    produce(
-                        topic,
-                        record.value,
-                        record.key,
-                        partition=partition,
-                        on_delivery=partial(report, done),
-                    )
+        records = []
+        senders = []
+        for effects in decided.values():
+            for sequence, record in effects.subscriptions:
+                topic, partition = self._logs.destination(record.log, record.key)
+                records.append(Record(topic, record.key, record.value, partition=partition))
+                senders.append((effects.results, sequence))
+        for (results, sequence), outcome in zip(senders, self._plain.try_all(records), strict=True):
+            if isinstance(outcome, KafkaError):
+                log.warning("Kafka rejected a subscription's record: %s", outcome.str())
+                result = Result(outcome.str())
+            else:
+                result = result_of(outcome)
+            if sequence in results:
+                results[sequence] = result
 
     def _write_uplink(self, transaction: Transaction, uplink: Uplink, effects: Effects) -> None:
         topics = self._topics

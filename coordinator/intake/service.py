@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 
 from typing_extensions import override
 
@@ -34,7 +34,7 @@ from coordinator.publishing.service import PublishingService
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio import KafkaException
 from kafkaio.edge_records import read_edges
-from kafkaio.gaps import MARKERS_IN_A_ROW, deleted_unread
+from kafkaio.gaps import deleted_unread, may_be_gap
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
@@ -161,8 +161,10 @@ class Intake(GroupRole[IntakePartition]):
 
     def _count_gaps(self, records: Mapping[Source, Sequence[Entry]]) -> None:
         for source, entries in records.items():
-            markers = 0 if isinstance(source, Uplink) else MARKERS_IN_A_ROW
-            if entries and entries[0].offset > source.next_offset + markers:
+            if not entries or entries[0].offset <= source.next_offset:
+                continue
+            # An edge writes no transactions, so any jump in its uplink is a gap.
+            if isinstance(source, Uplink) or may_be_gap(source.next_offset, entries[0].offset):
                 deleted = deleted_unread(self._offsets, source.topic, source.partition, source.next_offset)
                 source.next_offset += deleted
                 self._context.counters.count_deleted(deleted)
@@ -186,7 +188,10 @@ class Intake(GroupRole[IntakePartition]):
             for source, entry in entries
         ]
         messages = [message for message in wanted if message is not None]
-        verdicts = iter(self._publisher.prepare(messages) if messages else ())
+        origins = [origin for origin, message in zip(entries, wanted, strict=True) if message is not None]
+        verdicts = iter(
+            self._publisher.prepare(messages, lambda index: _key(*origins[index])) if messages else ()
+        )
         postponed: set[Source] = set()
         for (source, entry), message in zip(entries, wanted, strict=True):
             prepared = _NO_MESSAGE if message is None else next(verdicts)
@@ -216,6 +221,11 @@ class Intake(GroupRole[IntakePartition]):
         elif uplink.state.lease_ms and not uplink.is_announced:
             uplink.announce(effects)
         return effects
+
+
+def _key(source: Source, entry: Entry) -> Hashable:
+    """The envelope tells apart the spooled messages of one record."""
+    return source.topic, source.partition, entry.offset, entry.envelope
 
 
 def _epoch(uplink: Uplink) -> tuple[str, int] | None:

@@ -5,7 +5,7 @@ A message's retained record and the events of its QoS 2 exchange are part of the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import partial
 
 from contracts import delayed_record, retained_record, session_event
@@ -16,14 +16,14 @@ from contracts.session_event import ExchangeBegun, ExchangeConfirmed, ExchangesC
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import delayed_bytes
-from coordinator.publishing.records import Prepared, PublishRecords, retained_headers
+from coordinator.publishing.records import Prepared, PublishRecords, retained_headers, without_routes
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import RouteHeaders
+from coordinator.subscriptions.route_headers import RouteHeaders, RouteWaits
 from kafkaio import KafkaError, Message
 from kafkaio.producing import OnDelivery
 from kafkaio.record_limits import record_limit
-from kafkaio.records import position_of, record_headers
+from kafkaio.records import position_of
 from kafkaio.transactions import Transaction
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.headers import Headers
@@ -52,6 +52,7 @@ class BatchPublisher:
         self._topics = context.topics
         self._partitioner = context.partitioner
         self._routes = routes
+        self._waits = RouteWaits()
         self._delaying = delaying
         self._retained = retained
         self._format = context.format
@@ -68,8 +69,14 @@ class BatchPublisher:
         """Whether the quota has enough room for an edge to acknowledge retained messages without asking."""
         return not any(usage.is_nearly_full for usage in self._retained.usage())
 
-    def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result | None]:
+    def prepare(
+        self, messages: Sequence[InboundMessage], key_of: Callable[[int], Hashable] | None = None
+    ) -> list[Prepared | Result | None]:
         """Pass the barrier (I2) and the quotas. Room that is reserved for a retained message lapses if it is unused.
+
+        Args:
+            messages: In order.
+            key_of: For a caller that retries: names the message at an index, equally in each attempt.
 
         Returns:
             For each message: what to `write`, why it is rejected, or None if its pending routes do not fit yet. Its
@@ -86,7 +93,7 @@ class BatchPublisher:
         )
         outcomes: list[Prepared | Result | None] = []
         delayed = delayed_size = 0
-        for message, size, routes in zip(messages, sizes, found, strict=True):
+        for index, (message, size, routes) in enumerate(zip(messages, sizes, found, strict=True)):
             if size > self._max_bytes:
                 outcomes.append(
                     Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
@@ -97,7 +104,7 @@ class BatchPublisher:
                 if isinstance(outcomes[-1], Prepared):
                     delayed, delayed_size = wanted
             elif isinstance(routes, RoutesTooLargeError):
-                outcomes.append(None)
+                outcomes.append(self._after_waiting(message, key_of(index), routes) if key_of else None)
             elif message.retain and not self._retained.admit(message):
                 outcomes.append(RETAINED_QUOTA_EXCEEDED)
             else:
@@ -143,11 +150,15 @@ class BatchPublisher:
                 transaction, key, message.payload, retained_headers(message.headers, read), position, report
             )
 
-    def retain(self, transaction: Transaction, record: Message) -> None:
-        """Write the retained record of a publish that is already in `tbmq.msg.all`."""
-        headers = [(name, value or b"") for name, value in record_headers(record)]
-        headers = retained_headers(headers, self._routes.subscriptions_read)
-        self._retain(transaction, record.key() or b"", record.value(), headers, position_of(record))
+    def _after_waiting(
+        self, message: InboundMessage, key: Hashable, error: RoutesTooLargeError
+    ) -> Prepared | Result | None:
+        awaited = self._waits.ended(key, error, is_retained=message.retain)
+        if awaited is None:
+            return None
+        if message.retain and not self._retained.admit(message):
+            return RETAINED_QUOTA_EXCEEDED
+        return without_routes(message, awaited)
 
     def _delay(self, message: InboundMessage, count: int, size: int) -> Prepared | Result:
         """`count` and `size` include the earlier delayed messages of its batch."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from functools import partial
 from typing import NamedTuple
 
 from contracts.link.port import InboundMessage, Result
@@ -41,15 +40,15 @@ class PostponedPublishes:
         self._loop = asyncio.get_running_loop()
         self.queues: dict[str, _Queue] = {}
 
-    def wait_for_router(self, message: InboundMessage, room: int) -> None:
-        """Begin a queue with a publish, until its routes take at most `room` bytes; or reject it."""
+    def wait_for_router(self, message: InboundMessage, is_ready: Callable[[], bool]) -> None:
+        """Begin a queue with a publish whose routes do not fit; or reject it."""
         if not self.queues:
             log.warning(
                 "A publish on %r matches too many new subscriptions; it waits until the router has loaded them",
                 message.topic[:80],
                 extra={"client": message.client_id, "topic": message.topic},
             )
-        self._begin(message, partial(self._routes.fits, message.topic, message.qos, room), _ROUTER_BEHIND)
+        self._begin(message, is_ready, _ROUTER_BEHIND)
 
     def wait_for_quota(self, message: InboundMessage, allowance: StartupAllowance) -> None:
         """The same until its quota is loaded."""
@@ -60,18 +59,23 @@ class PostponedPublishes:
         queue = self.queues[message.connection_id]
         if queue.messages[0] is message:
             return self.queues.pop(message.connection_id).messages
-        if message.postpone():
+        if self._postpone(message):
             queue.messages.append(message)
         else:
             message.settle(queue.rejection)
         return []
 
     def _begin(self, message: InboundMessage, is_ready: Callable[[], bool], rejection: Result) -> None:
-        if message.postpone():
+        if self._postpone(message):
             self.queues[message.connection_id] = _Queue([message], rejection)
             self._loop.call_later(RETRY_SECONDS, self._check, message, is_ready)
         else:
             message.settle(rejection)
+
+    def _postpone(self, message: InboundMessage) -> bool:
+        if message.awaited is None:
+            message.awaited = self._routes.positions
+        return message.postpone()
 
     def _check(self, message: InboundMessage, is_ready: Callable[[], bool]) -> None:
         if message.is_withdrawn() or is_ready():

@@ -16,14 +16,14 @@ from functools import partial
 
 from contracts.link.port import FENCED, InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from contracts.record_sizes import record_bytes, room_for_routes
+from contracts.record_sizes import MIN_ROUTES_ROOM, record_bytes, room_for_routes
 from coordinator.allowance import StillLoadingError
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import delayed_bytes
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.postponed import PostponedPublishes
-from coordinator.publishing.records import Prepared, PublishRecords
+from coordinator.publishing.records import Prepared, PublishRecords, without_routes
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header
@@ -123,7 +123,7 @@ class Publisher:
 
     def _postpone_or_reject(self, message: InboundMessage, error: Exception) -> None:
         if isinstance(error, RoutesTooLargeError):
-            self._postponed.wait_for_router(message, error.room)
+            self._postponed.wait_for_router(message, partial(self._is_routable, message))
         elif isinstance(error, StillLoadingError):
             self._postponed.wait_for_quota(message, error.allowance)
         elif isinstance(error, _NoRoomError):
@@ -137,17 +137,32 @@ class Publisher:
             raise _NoRoomError
         return message.retain
 
-    def _routes_header(self, message: InboundMessage) -> Header | None:
+    def _with_routes(self, message: InboundMessage, room: int = MIN_ROUTES_ROOM) -> Prepared:
+        """Raises `RoutesTooLargeError` if the message has to wait."""
         try:
-            return self._routes.header(message.topic, message.qos)
-        except RoutesTooLargeError:  # only now is the record worth measuring
-            room = room_for_routes(record_bytes(message.topic.encode(), message.payload, message.headers))
-            return self._routes.header(message.topic, message.qos, room)
+            routes = self._routes.header(message.topic, message.qos, room)
+        except RoutesTooLargeError as error:  # only now is the record worth measuring
+            size = record_bytes(message.topic.encode(), message.payload, message.headers)
+            if room < room_for_routes(size):
+                return self._with_routes(message, room_for_routes(size))
+            if message.awaited is None or not error.spares(message.awaited, is_retained=message.retain):
+                raise
+            return without_routes(message, message.awaited)
+        read = self._subscriptions_read() if message.retain else None
+        return _new_tuple(Prepared, (message, routes, read, None, self._routes.version(message.qos)))
+
+    def _is_routable(self, message: InboundMessage) -> bool:
+        try:
+            self._with_routes(message)
+        except RoutesTooLargeError:
+            return False
+        return True
 
     # without a transaction
 
     def _append_with_routes(self, message: InboundMessage) -> None:
-        self._append(message, self._routes_header(message), self._routes.version(message.qos))
+        prepared = self._with_routes(message)
+        self._append(message, prepared.routes, prepared.version)
 
     def _append(
         self, message: InboundMessage, routes: Header | None = None, version: Sequence[Header] = ()
@@ -189,10 +204,10 @@ class Publisher:
             slot = self._delaying.slot(message.topic)
             self._delaying.quota.reserve(slot.key, delayed_bytes(message))
             return Prepared(message, slot=slot)
-        routes = self._routes_header(message)
-        is_retained = message.retain and self._reserve_retained(message)  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
-        read = self._subscriptions_read() if is_retained else None
-        return Prepared(message, routes, read, version=self._routes.version(message.qos))
+        prepared = self._with_routes(message)
+        if message.retain and not self._reserve_retained(message):  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
+            return prepared._replace(subscriptions_read=None)
+        return prepared
 
     def _commit(self, prepared: Prepared) -> None:
         connection_id = prepared.message.connection_id

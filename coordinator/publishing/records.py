@@ -8,8 +8,10 @@ from typing import NamedTuple
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.port import InboundMessage
 from contracts.ordering import TopicPartitioner
-from contracts.publish_record import packet_id_header
+from contracts.publish_record import packet_id_header, routes_version_header
+from contracts.retained_record import subscriptions_header
 from coordinator.publishing.delayed_publisher import DelayedSlot
+from coordinator.subscriptions.pending_routes import Positions
 from coordinator.subscriptions.route_headers import Header
 from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
 
@@ -25,6 +27,12 @@ class Prepared(NamedTuple):
     """Set if it goes to `tbmq.msg.delayed`."""
     version: Sequence[Header] = ()
     """`PendingRoutes.version` for `routes`."""
+
+
+def without_routes(message: InboundMessage, awaited: Positions) -> Prepared:
+    """A message that has waited until the router's table had the subscriptions before these positions."""
+    read = subscriptions_header(awaited) if message.retain else None
+    return Prepared(message, None, read, version=[routes_version_header(awaited)] if message.qos else ())
 
 
 class PublishRecords:

@@ -18,21 +18,26 @@ def is_superseded(connect: ConnectRequested, session: SessionRecord, now_ms: int
     """Whether a CONNECT was delayed, and its client has since connected to another node."""
     if now_ms - connect.received_at_ms <= LATE_MS:
         return False
-    others = [(session.node, session.connected_at_ms)]
-    if session.pending is not None:
-        others.append((session.pending.node, session.pending.received_at_ms))
-    return any(node != connect.node and at_ms > connect.received_at_ms for node, at_ms in others)
+    return _has_connected_elsewhere(session, connect.node, connect.received_at_ms)
 
 
 def may_be_abandoned(connect: ConnectRequested, session: SessionRecord) -> bool:
-    """Whether a Clean Start may have been overtaken by its client's next attempt, whose session it would discard.
+    """Whether a CONNECT may have been overtaken by its client's next attempt at another node.
 
-    Clocks cannot order two attempts that are so close together. But their node knows whether the client still waits.
+    It would take over that connection, cancel its delayed will, or with Clean Start discard its session. Clocks cannot
+    order two attempts that are so close together. But their node knows whether the client still waits.
     """
-    if not (connect.may_repeat and session.is_persistent) or session.node == connect.node:
+    if not connect.may_repeat:
         return False
     tolerance_ms = LATE_MS if session.state == CONNECTED else 0
-    return connect.received_at_ms <= session.connected_at_ms + tolerance_ms
+    return _has_connected_elsewhere(session, connect.node, connect.received_at_ms - tolerance_ms)
+
+
+def _has_connected_elsewhere(session: SessionRecord, node: str, since_ms: int) -> bool:
+    if session.node != node and session.connected_at_ms > since_ms:
+        return True
+    pending = session.pending
+    return pending is not None and pending.node != node and pending.received_at_ms > since_ms
 
 
 def restored(client_id: str, session: SessionRecord, subscription: Subscription) -> list[Effect]:

@@ -9,16 +9,16 @@ the owner asks gw1 to disconnect. gw1 makes its last acknowledgements durable an
 sent. Only then is gw2 granted the session, which continues exactly there. If gw1 never answers, its loss takes the
 place of its report (membership.py).
 
-A session is in one of three states, or there is none:
+A session is in one of two states, or there is none:
 
-    (none) ──connect──► CONNECTED ──ended──► OFFLINE ──connect──► CONNECTED
-                            │                   ▲ │
-                            └─ended, will waits─► LINGERING       expiry ──► (none)
+    (none) ──connect──► CONNECTED ──ended──► OFFLINE ──expiry──► (none)
+                            ▲                   │
+                            └──────connect──────┘
 
-While a session is CONNECTED or LINGERING, a new connection waits as `pending`, and the holder's node is asked to
-disconnect. The grant follows the holder's end or the loss of its node, so at most one connection is granted (I7). A
-will is published from here, when its delay or its session ends (I8). Only a gateway before 0.2.0 delays a will itself,
-which makes the session LINGERING. Presence reports each step into and out of CONNECTED, and a persistent session's end.
+While a session is CONNECTED, a new connection waits as `pending`, and the holder's node is asked to disconnect. The
+grant follows the holder's end or the loss of its node, so at most one connection is granted (I7). A will is published
+from here, when its delay or its session ends (I8). Presence reports each step into and out of CONNECTED, and a
+persistent session's end.
 
 It does no I/O and reads no clock, so a new owner continues exactly from the last commit.
 """
@@ -158,7 +158,7 @@ class Ownership:
         self._subscriptions = SessionSubscriptions()
         self._inbound: dict[str, dict[int, InboundExchange]] = {}
         self._held: dict[Process, set[str]] = {}
-        """Client ids by the incarnation that has their connection or their delayed will."""
+        """Client ids by the incarnation that has their connection."""
         self._waiting: set[str] = set()
         """Clients with a pending connection."""
         self._expiries: list[tuple[int, str]] = []
@@ -236,6 +236,9 @@ class Ownership:
             self._inbound.get(client_id, {}).pop(part, None)
 
     def _restore_session(self, client_id: str, session: SessionRecord | None) -> None:
+        if session is not None and session.state == LINGERING:
+            # A gateway before 0.2.0 was delaying the will itself. Its second report or its loss ends the connection.
+            session = replace(session, state=CONNECTED, ended_at_ms=0)
         if (before := self._sessions.get(client_id)) is not None:
             self._wills.forget_carried(client_id, before.connection)
         self._put(client_id, session)
@@ -334,8 +337,9 @@ class Ownership:
             return
         if session.connection != event.connection:
             return
+        if event.will_delay:  # only from a gateway before 0.2.0, which repeats the report after that delay
+            return
         expiry = session.expiry if event.expiry is None else event.expiry
-        lingers = session.state == CONNECTED and event.will_delay and expiry
         # Another incarnation (a restart, or a fence) knows only that the connection is gone.
         is_known = event.boot == session.boot
         sent = (_known_sent(session) if event.is_unfed else event.sent) if is_known else None
@@ -346,26 +350,10 @@ class Ownership:
         has_resumed = is_known and event.expiry is not None
         if has_resumed and event.history != session.history:
             session = self._sessions[client_id] = replace(session, history=event.history)
-        if is_known and not lingers and not event.is_will_left:
+        if is_known and not event.is_will_left:
             yield from self._wills.drop(client_id, event.connection)
         yield from self._disconnected(client_id, (event.reason or UNKNOWN) if is_known else NODE_LOST, now_ms)
-        if session.state == LINGERING:
-            yield from self._release(client_id, session.expiry, session.ended_at_ms, now_ms, _sent(session))
-        elif lingers:
-            lingering = replace(
-                session,
-                state=LINGERING,
-                expiry=expiry,
-                ended_at_ms=event.at_ms,
-                sent=sent or (),
-                is_sent_unknown=sent is None,
-            )
-            yield self._store(client_id, lingering)
-        else:
-            yield from self._release(client_id, expiry, event.at_ms, now_ms, sent)
-
-    def _will_begun(self, client_id: str, event: WillBegun, _now_ms: int) -> Iterator[Effect]:
-        yield from self._wills.begin(client_id, event)
+        yield from self._release(client_id, expiry, event.at_ms, now_ms, sent)
 
     def _subscribed(self, client_id: str, event: Subscribed, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
@@ -561,18 +549,14 @@ class Ownership:
     # steps
 
     def _disconnected(self, client_id: str, reason: str, now_ms: int) -> Iterable[Effect]:
-        """The presence of a connection's end. A LINGERING session has reported it already."""
+        """The presence of a connection's end."""
         session = self._sessions[client_id]
-        if session.state != CONNECTED:
-            return ()
         return self.presence.changed(client_id, session, presence_record.OFFLINE, reason, now_ms)
 
     def _release_lost(self, client_id: str, now_ms: int) -> Iterator[Effect]:
         session = self._sessions[client_id]
         yield from self._disconnected(client_id, NODE_LOST, now_ms)
-        yield from self._release(
-            client_id, session.expiry, _ended_at(session, now_ms), now_ms, _sent(session)
-        )
+        yield from self._release(client_id, session.expiry, now_ms, now_ms, None)
 
     def _release(
         self, client_id: str, expiry: int, ended_at_ms: int, now_ms: int, sent: tuple[int, ...] | None
@@ -777,15 +761,6 @@ def _applications(session: SessionRecord | None) -> int:
     return int(session is not None and is_counted_application(session))
 
 
-def _ended_at(session: SessionRecord, now_ms: int) -> int:
-    return session.ended_at_ms if session.state == LINGERING else now_ms
-
-
-def _sent(session: SessionRecord) -> tuple[int, ...] | None:
-    """The unacknowledged deliveries of a lost connection; None if unknown."""
-    return _known_sent(session) if session.state == LINGERING else None
-
-
 def _known_sent(session: SessionRecord) -> tuple[int, ...] | None:
     return None if session.is_sent_unknown else session.sent
 
@@ -806,7 +781,7 @@ def rejection(client_id: str, connect: ConnectRequested, reason: int) -> Answer:
 _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = {
     ConnectRequested: Ownership._connect,
     ConnectionEnded: Ownership._ended,
-    WillBegun: Ownership._will_begun,
+    WillBegun: lambda *_: iter(()),  # only from a gateway before 0.2.0
     Subscribed: Ownership._subscribed,
     Unsubscribed: Ownership._unsubscribed,
     ExchangeBegun: Ownership._exchange_begun,

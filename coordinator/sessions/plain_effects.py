@@ -7,15 +7,15 @@ could leave routes without a session.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from contracts import subscription_record
 from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.session_subscriptions import record_of
 from contracts.shared_record import is_group
 from coordinator.sessions.effects import Effect, Subscribe, Unsubscribe
-from kafkaio import Kafka, KafkaError, Message
-from kafkaio.producing import BatchWriter
+from kafkaio import Kafka, KafkaError
+from kafkaio.writing import Record, Writer
 
 log = logging.getLogger(__name__)
 
@@ -26,27 +26,27 @@ class PlainEffects:
     def __init__(self, kafka: Kafka, topics: KafkaTopics, subscription_partitions: int) -> None:
         self._topics = topics
         self._partitions = subscription_partitions
-        self._writer = BatchWriter(kafka)
-        self._writer.connect([topics.subscriptions])
+        self._writer = Writer(kafka)
+        self._writer.connect(topics.subscriptions)
 
     def write(self, effects: Iterable[Effect]) -> None:
         """Write the non-transactional effects, and wait until they are durable.
 
         Raises:
-            KafkaException, KafkaNotReadyError: Kafka did not acknowledge them in time.
+            KafkaException: Kafka did not acknowledge them in time.
         """
-        wanted = [effect for effect in effects if isinstance(effect, Unsubscribe | Subscribe)]
-        if not wanted:
+        records = [self._record(effect) for effect in effects if isinstance(effect, Unsubscribe | Subscribe)]
+        if not records:
             return
-        with self._writer.batch() as produce:
-            for effect in wanted:
-                self._produce(produce, effect)
+        for outcome in self._writer.try_all(records):
+            if isinstance(outcome, KafkaError):  # a permanent rejection, so do not retry
+                log.warning("Kafka rejected a record that ends a session: %s", outcome)
 
     def close(self) -> None:
         """Disconnect."""
         self._writer.close()
 
-    def _produce(self, produce: Callable[..., None], effect: Unsubscribe | Subscribe) -> None:
+    def _record(self, effect: Unsubscribe | Subscribe) -> Record:
         value = None
         if isinstance(effect, Subscribe):
             is_online = not is_group(effect.subscription.filter)  # only group members can be offline
@@ -59,9 +59,4 @@ class PlainEffects:
             filter = effect.filter
         key = subscription_record.encode_key(effect.client_id, filter)
         partition = subscription_partition(filter, self._partitions)
-        produce(self._topics.subscriptions, value, key, partition=partition, on_delivery=_log_rejection)
-
-
-def _log_rejection(error: KafkaError | None, _: Message) -> None:
-    if error is not None:  # a permanent rejection, so do not retry
-        log.warning("Kafka rejected a record that ends a session: %s", error)
+        return Record(self._topics.subscriptions, key, value, partition=partition)

@@ -7,13 +7,14 @@ from collections.abc import Sequence
 from itertools import repeat
 
 from contracts import presence_record
-from contracts.publish_record import PublishRecord, encode_headers
+from contracts.presence_record import PresenceChange
+from contracts.publish_record import PublishRecord, encode_headers, routes_version_header
 from contracts.record_sizes import record_bytes
 from coordinator.context import CoordinatorContext
 from coordinator.sessions.effects import Effect, PublishPresence
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import RouteHeaders
+from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
 from kafkaio.transactions import Transaction
 from sluicemq.formats.headers import Headers
 
@@ -33,6 +34,7 @@ class PresencePublications:
         self._topic = context.topics.publishes
         self._partition = context.partitioner.for_producer
         self._routes = routes
+        self._waits = RouteWaits()
         # No properties: the router and the edges have faster paths for such records.
         self._headers = encode_headers(PublishRecord("", b"", node=context.node, qos=1))
 
@@ -50,11 +52,18 @@ class PresencePublications:
             for topic, payload in messages
         )
         each_routes = iter(found) if found else repeat(None)
-        headers = [*self._headers, *self._routes.version]
+        usual = [*self._headers, *self._routes.version]
         records = []
         for presence, effects, effect, messages in wanted:
-            routed = [(topic, payload, next(each_routes)) for topic, payload in messages]
-            fits = not any(isinstance(routes, RoutesTooLargeError) for *_, routes in routed)
+            ready = []
+            fits = True
+            for topic, payload in messages:
+                routes = next(each_routes)
+                headers = usual if routes is None else self._headers_for(effect.change, topic, routes)
+                if headers is None:
+                    fits = False
+                else:
+                    ready.append((topic.encode(), payload, headers))
             if not fits and presence.next_deadline_ms is None:
                 log.warning(
                     "The presence of client %r has too many new subscribers; it waits until the router has loaded them",
@@ -63,11 +72,20 @@ class PresencePublications:
             is_due, stored = presence.settle(effect, fits=fits)
             if stored is not None:
                 effects.append(stored)
-            for topic, payload, routes in routed if is_due else ():
-                records.append(
-                    (topic.encode(), payload, [*headers, routes] if isinstance(routes, tuple) else headers)
-                )
+            if is_due:
+                records += ready
         return records
+
+    def _headers_for(
+        self, change: PresenceChange, topic: str, routes: Header | RoutesTooLargeError
+    ) -> Headers | None:
+        """None if the message has to wait."""
+        if not isinstance(routes, RoutesTooLargeError):
+            return [*self._headers, *self._routes.version, routes]
+        # A topic can have 64 KiB. Its hash only tells apart the messages of one change.
+        key = change.connection, change.sequence, hash(topic)
+        awaited = self._waits.ended(key, routes, is_retained=False)
+        return None if awaited is None else [*self._headers, routes_version_header(awaited)]
 
     def write(self, transaction: Transaction, prepared: Sequence[_Record]) -> None:
         """Add the prepared messages to a transaction."""

@@ -57,7 +57,7 @@ class SessionsService:
         reader = QueueReader(context, self._backlogs, self._stopping.is_set)
         returns = ReturnScheduler(reader, subscriptions.groups)
         publisher = publishing.batch_publisher(self._stopping.is_set)
-        wills = WillPublications(kafka, topics, context.partitioner, publisher)
+        wills = WillPublications(publisher)
         presence = PresencePublications(context, subscriptions.route_headers(self._stopping.is_set))
         transactions = Transactions(context, wills, presence)
         fences = Fences(kafka, topics, self._leases)

@@ -14,7 +14,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from contracts.deadlines import push_deadline
-from contracts.session_event import WillBegun
 from contracts.session_record import StoredWill, will_key
 from contracts.will_record import Will
 from coordinator.sessions.effects import PublishWill, Store
@@ -79,12 +78,6 @@ class StoredWills:
         """Store the will of a CONNECT."""
         if will is not None:
             yield self._store(client_id, StoredWill(connection, will))
-
-    def begin(self, client_id: str, begun: WillBegun) -> Iterator[Store]:
-        """A gateway before 0.2.0 is about to publish it."""
-        stored = self.of(client_id, begun.connection)
-        if stored is not None:
-            yield self._store(client_id, replace(stored, begun_at_ms=begun.at_ms))
 
     def wait(self, client_id: str, stored: StoredWill, due_at_ms: int) -> Store:
         """Schedule a will."""

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from contracts.kafka_topics import application_suffix
 from contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
@@ -34,19 +34,36 @@ _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or rem
 SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
 _ROW_BYTES = len(route_rows("", "", [""]))
 _LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
+_MOST_OVERTAKING = 10_000  # half of what `RecentSubscriptions` remembers
 
 Target = tuple[str, str]
 """(kind, node id or client id), as in contracts.route_table."""
+Positions = Mapping[int, int]
+"""An offset for each partition of the subscription log."""
 _SYSTEM_ROOTS = (SYSTEM_PREFIX, TENANT_TOPIC_PREFIX)
 """Presence is published under both."""
 
 
 class RoutesTooLargeError(Exception):
-    """The matching routes take more than `room` bytes; the message must wait until some are pruned."""
+    """The matching routes take more than the message's record has room for, so it must wait until some are pruned."""
 
-    def __init__(self, room: int) -> None:
-        super().__init__(f"the pending routes take more than {room} bytes")
-        self.room = room
+    def __init__(self, positions: Positions, oldest: Positions) -> None:
+        """The log had been read up to `positions`, and its pending routes began at `oldest`."""
+        super().__init__("the pending routes do not fit into the record")
+        self.positions = positions
+        self._oldest = oldest
+
+    def spares(self, awaited: Positions, *, is_retained: bool) -> bool:
+        """Whether a message that began to wait at these positions may be written without any routes.
+
+        It is owed only to the subscriptions before them. If it also waited for later ones, a steady stream of new
+        subscribers would hold it for ever. But those must still learn of a retained value, which works only while
+        their coordinators remember them.
+        """
+        if any(offset < awaited.get(partition, 0) for partition, offset in self._oldest.items()):
+            return False
+        overtaking = sum(self.positions.values()) - sum(awaited.values())
+        return not is_retained or overtaking <= _MOST_OVERTAKING
 
 
 class PendingRoutes:
@@ -74,6 +91,11 @@ class PendingRoutes:
 
     def __len__(self) -> int:
         return self._count
+
+    @property
+    def positions(self) -> Positions:
+        """How far the subscription log has been applied."""
+        return dict(self._positions)
 
     @property
     def adds_headers(self) -> bool:
@@ -168,21 +190,14 @@ class PendingRoutes:
         if parts is None:
             if self.on_too_large is not None:
                 self.on_too_large()
-            raise RoutesTooLargeError(room)
+            oldest = {partition: rows[0][0] for partition, rows in self._by_age.items() if rows}
+            raise RoutesTooLargeError(self.positions, oldest)
         header = join_route_rows(parts) if parts else None
         if len(topic) + (len(header[1]) if header else 0) <= SMALL_HEADER_BYTES:
             if len(self._headers) >= _CACHED_TOPICS:
                 self._headers.clear()
             self._headers[asked] = header
         return header
-
-    def fits(self, topic: str, qos: int, room: int) -> bool:
-        """Whether `header` succeeds."""
-        try:
-            self.header(topic, qos, room)
-        except RoutesTooLargeError:
-            return False
-        return True
 
     def match(self, topic: str, qos: int) -> list[RouteHit]:
         """The routes that a message takes at its QoS."""

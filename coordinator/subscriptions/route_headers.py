@@ -3,21 +3,41 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 
 from contracts import retained_record
 from contracts.record_sizes import room_for_routes
-from coordinator.subscriptions.pending_routes import SMALL_HEADER_BYTES, PendingRoutes, RoutesTooLargeError
+from coordinator.subscriptions.pending_routes import (
+    SMALL_HEADER_BYTES,
+    PendingRoutes,
+    Positions,
+    RoutesTooLargeError,
+)
 from coordinator.subscriptions.view import SubscriptionView
 from sluicemq.kafka.errors import KafkaNotReadyError
 
 _STEP = 10.0  # seconds for the event loop to answer
 _BATCH_BYTES = 32 << 20  # of headers in one transaction; further large ones wait for the next
+_REMEMBERED_WAITS = 20_000  # several batches; a forgotten message only waits for one more table
 
 Header = tuple[str, bytes]
 
 _Answer = tuple[list[Header | RoutesTooLargeError | None], Header, Sequence[Header]]
+
+
+class RouteWaits:
+    """For a thread that reads its waiting messages again for each attempt: when each of them began to wait."""
+
+    def __init__(self) -> None:
+        self._awaited: dict[Hashable, Positions] = {}
+
+    def ended(self, key: Hashable, error: RoutesTooLargeError, *, is_retained: bool) -> Positions | None:
+        """The positions at a message's first attempt, if it needs no routes any more. `key` names it for good."""
+        awaited = self._awaited.setdefault(key, error.positions)
+        if len(self._awaited) > _REMEMBERED_WAITS:
+            del self._awaited[next(iter(self._awaited))]
+        return awaited if error.spares(awaited, is_retained=is_retained) else None
 
 
 class RouteHeaders:

@@ -7,7 +7,7 @@ name: sluicemq-edge
 
 services:
   edge:
-    image: sluicemq-gateway:0.5.0
+    image: sluicemq-gateway:0.6.0
     build:
       context: ../..
       dockerfile: deploy/images/gateway.Dockerfile

@@ -49,7 +49,7 @@ x-after-sinks: &after-sinks
 
 x-gateway: &gateway
   <<: *part
-  image: sluicemq-gateway:0.5.0
+  image: sluicemq-gateway:0.6.0
   depends_on:
     <<: *after-topics
     router: *started
@@ -67,7 +67,7 @@ x-gateway-settings: &gateway-settings
 
 x-job: &job
   <<: *part
-  image: sluicemq-spark:0.5.0
+  image: sluicemq-spark:0.6.0
   # Spark's scratch space. Its native libraries are unpacked there and loaded, which the default forbids.
   tmpfs: ["/tmp:exec", "/home/spark:uid=185"]
   depends_on: *after-topics
@@ -108,7 +108,7 @@ services:
 
   topics:
     <<: *part
-    image: sluicemq-gateway:0.5.0
+    image: sluicemq-gateway:0.6.0
     # One service builds each image, because concurrent builds of one tag can fail.
     build:
       context: ../..
@@ -233,7 +233,7 @@ services:
 
   admin:
     <<: *part
-    image: sluicemq-admin:0.5.0
+    image: sluicemq-admin:0.6.0
     build:
       context: ../..
       dockerfile: deploy/images/admin.Dockerfile

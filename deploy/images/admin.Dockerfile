@@ -1,5 +1,5 @@
 # The admin server and the command line. From the root of the clone:
-#   docker build -f deploy/images/admin.Dockerfile -t sluicemq-admin:0.5.0 .
+#   docker build -f deploy/images/admin.Dockerfile -t sluicemq-admin:0.6.0 .
 ARG PYTHON=python:3.12.12-slim-bookworm
 
 FROM ${PYTHON} AS build

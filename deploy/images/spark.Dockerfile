@@ -1,5 +1,5 @@
 # The image of the router and of the sinks: drivers, and on Kubernetes their executors. From the root of the clone:
-#   docker build -f deploy/images/spark.Dockerfile -t sluicemq-spark:0.5.0 .
+#   docker build -f deploy/images/spark.Dockerfile -t sluicemq-spark:0.6.0 .
 # --build-arg DELTA=delta adds the Delta Lake jars.
 ARG PYTHON=python:3.12.12-slim-bookworm
 ARG SPARK=apache/spark:4.2.0

@@ -25,7 +25,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: admin
-          image: sluicemq-admin:0.5.0
+          image: sluicemq-admin:0.6.0
           command: [sluicemq, admin]
           envFrom:
             - configMapRef:

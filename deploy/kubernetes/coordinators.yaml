@@ -36,7 +36,7 @@ spec:
               app: coordinator
       containers:
         - name: coordinator
-          image: sluicemq-gateway:0.5.0
+          image: sluicemq-gateway:0.6.0
           command: [sluicemq, coordinator]
           envFrom:
             - configMapRef:

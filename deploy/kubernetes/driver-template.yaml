@@ -27,7 +27,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: spark-kubernetes-driver
-      image: sluicemq-spark:0.5.0
+      image: sluicemq-spark:0.6.0
       ports:
         - name: metrics
           containerPort: 9464

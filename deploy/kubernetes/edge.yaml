@@ -46,7 +46,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: edge
-          image: sluicemq-gateway:0.5.0
+          image: sluicemq-gateway:0.6.0
           command: [sluicemq, gateway, --role, edge, --spool, /spool/edge]
           env:
             - name: TB_SERVICE_ID

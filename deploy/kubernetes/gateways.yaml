@@ -38,7 +38,7 @@ spec:
               app: gateway
       containers:
         - name: gateway
-          image: sluicemq-gateway:0.5.0
+          image: sluicemq-gateway:0.6.0
           command: [sluicemq, gateway]
           envFrom:
             - configMapRef:

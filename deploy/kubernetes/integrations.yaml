@@ -37,7 +37,7 @@ spec:
               app: integrations
       containers:
         - name: integrations
-          image: sluicemq-gateway:0.5.0
+          image: sluicemq-gateway:0.6.0
           command:
             - sluicemq
             - integrate

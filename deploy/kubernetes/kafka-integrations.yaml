@@ -30,7 +30,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.5.0
+          image: sluicemq-spark:0.6.0
           command:
             - sluicemq
             - submit

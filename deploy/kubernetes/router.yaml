@@ -103,7 +103,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.5.0
+          image: sluicemq-spark:0.6.0
           command:
             - sluicemq
             - submit
@@ -111,7 +111,7 @@ spec:
             - --master=k8s://https://kubernetes.default.svc
             - --deploy-mode=client
             - --conf=spark.kubernetes.namespace=sluicemq
-            - --conf=spark.kubernetes.container.image=sluicemq-spark:0.5.0
+            - --conf=spark.kubernetes.container.image=sluicemq-spark:0.6.0
             # This pod owns its executors, so they are deleted with it.
             - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
             # The anti-affinity rules tell the two routers' pods apart by this label.

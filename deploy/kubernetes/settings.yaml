@@ -66,7 +66,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: topics
-          image: sluicemq-gateway:0.5.0
+          image: sluicemq-gateway:0.6.0
           command: [sluicemq, topics, create, --kafka, $(TB_KAFKA_SERVERS), --partitions, "4", --replication-factor, "3"]
           envFrom:
             - configMapRef:

@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.5.0
+          image: sluicemq-spark:0.6.0
           command:
             - sluicemq
             - submit
@@ -114,7 +114,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.5.0
+          image: sluicemq-spark:0.6.0
           command:
             - sluicemq
             - submit
@@ -201,7 +201,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.5.0
+          image: sluicemq-spark:0.6.0
           command:
             - sluicemq
             - submit
@@ -300,7 +300,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.5.0
+          image: sluicemq-spark:0.6.0
           command:
             - sluicemq
             - submit

@@ -29,7 +29,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from kafkaio.batches import offset_of, poll_batch
 from kafkaio.clients import group_settings, new_consumer
-from kafkaio.gaps import MARKERS_IN_A_ROW, deleted_unread
+from kafkaio.gaps import deleted_unread, may_be_gap
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.rejoining import await_recovery
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State
@@ -204,7 +204,7 @@ class _Member(Generic[State]):
             position = batch.states[number].next_offset
             if first < position:
                 raise KafkaNotReadyError(f"The offsets of {spec.topic} partition {number} went back")
-            if spec.count_deleted and first > position + MARKERS_IN_A_ROW:
+            if spec.count_deleted and may_be_gap(position, first):
                 spec.count_deleted(deleted_unread(Offsets(spec.kafka), spec.topic, number, position))
         self._role.process(batch)
 

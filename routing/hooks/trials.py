@@ -26,10 +26,10 @@ from contracts.publish_record import PublishRecord
 from contracts.routed_record import RULE_STRIDE, RULES, is_of_rule
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException, Message
-from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
+from kafkaio.writing import driver_writer
 from routing.failures import Failure
 from routing.hooks.configuration import HooksConfiguration, Rule, Transformation
 from routing.hooks.hooks import Hooks
@@ -100,9 +100,9 @@ class HookTrials:
         except Exception as error:  # a thread that fails ends the router, and no trial is worth that
             _log.warning("A trial of the hooks has failed", exc_info=True)
             result = TrialResult(failure=str(error))
-        answer = Record(self._topics.of_hook_trials().name, 0, wanted.id.encode(), typed_json.dump(result))
+        topic = self._topics.of_hook_trials().name
         try:
-            driver_writer(self._kafka).write([answer])
+            driver_writer(self._kafka).write(topic, wanted.id.encode(), typed_json.dump(result), partition=0)
         except KafkaException as error:  # the reader of requests would repeat the trial
             _log.warning("Cannot answer a trial of the hooks: %s", error)
 

@@ -9,8 +9,8 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException
-from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.topics import TopicRejectedError, create_topics, partition_count
+from kafkaio.writing import driver_writer
 from routing.errors import CheckpointError, RouteTableError
 from routing.routes.kafka import RouteLog
 from routing.supervision.generations import Position
@@ -91,7 +91,7 @@ class RouterLog:
 
     def _append(self, partition: int, value: bytes | None) -> int:
         try:
-            [offset] = driver_writer(self._kafka).write([Record(self._log.topic, partition, KEY, value)])
+            _, offset = driver_writer(self._kafka).write(self._log.topic, KEY, value, partition=partition)
         except KafkaException as failure:
             raise RouteTableError(f"cannot write to {self._log.topic}: {failure.args[0].str()}") from None
         return offset

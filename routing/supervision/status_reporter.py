@@ -11,9 +11,9 @@ from contracts import state_record
 from contracts.record_format import NEWEST_FORMAT
 from contracts.state_record import DiskState, RouterState
 from contracts.wall_clock import epoch_ms
-from kafkaio.driver_writer import driver_writer
 from kafkaio.failure_history import Report
 from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
+from kafkaio.writing import driver_writer
 from routing.supervision.supervisor import Supervisor
 from telemetry.growth import Growth
 from telemetry.health import Health

@@ -6,13 +6,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from admin.clients.writing import Writer
 from admin.errors import AdminError
 from admin.kafka_topics import topic_administration
 from admin.topic_ordering import establish_rules
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
 from kafkaio.ordering import propose_rules, read_rules
+from kafkaio.writing import Writer
 from sluicemq.kafka.errors import KafkaNotReadyError
 
 pytestmark = pytest.mark.integration

@@ -9,7 +9,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from admin.clients.writing import Writer
 from admin.errors import AdminError
 from admin.stack.data_folder import DataFolder
 from admin.stack.stack_kafka import StackKafka
@@ -26,6 +25,7 @@ from contracts.wall_clock import epoch_ms
 from kafkaio import KafkaConnection
 from kafkaio.agreement import Agreement
 from kafkaio.settings_log import SettingsLog
+from kafkaio.writing import Writer
 from sinks.errors import SinkFailedError
 from sinks.persisted.store import StoreSettings
 from sinks.store_agreement import StoreAgreement

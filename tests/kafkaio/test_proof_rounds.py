@@ -8,8 +8,9 @@ import pytest
 from confluent_kafka import Message
 
 from contracts.kafka_topics import KafkaTopics
-from kafkaio import drain_barrier, driver_writer
+from kafkaio import drain_barrier
 from kafkaio.drain_barrier import UNKNOWN_PER_MARKER, DrainBarrier
+from kafkaio.writing import Writer
 from sluicemq.formats import headers as h
 from tests.kafkaio.test_drain_barrier import GENERATION, answer_to
 
@@ -44,7 +45,7 @@ class Model:
     def unassign(self):
         self._assigned = set()
 
-    def produce(self, _topic, _value, _key, partition, on_delivery, headers):
+    def produce(self, _topic, _value, _key, partition, on_delivery, headers, **_):
         if len(self._queue) >= self._room:
             raise BufferError
         self._queue.append((partition, on_delivery, dict(headers)))
@@ -71,7 +72,7 @@ class Model:
 @pytest.fixture
 def barrier_on(monkeypatch):
     def barrier_on(model):
-        writer = driver_writer.DriverWriter("unused")
+        writer = Writer("unused")
         writer._producer = model
         replacements = {
             "driver_writer": lambda _kafka: writer,

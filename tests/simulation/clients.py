@@ -10,7 +10,6 @@ from functools import partial
 
 from admin.clients.commands import Commands
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from admin.clients.writing import Writer
 from bench.chaos import history
 from bench.chaos.history import DISCONNECTED, NEVER, Change, Wait
 from bench.chaos.plan import V4, V5, PublisherPlan, SubscriberPlan
@@ -26,6 +25,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.writing import write_packet
+from kafkaio.writing import Writer
 from sluicemq.formats.mount_points import MountPoint
 from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets

@@ -11,7 +11,6 @@ from functools import partial
 from types import SimpleNamespace
 
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from admin.clients.writing import Writer
 from admin.cluster.questions import Questions
 from admin.cluster.states import ALIVE
 from bench.chaos.context import until
@@ -24,6 +23,7 @@ from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
 from kafkaio import KafkaException
+from kafkaio.writing import Writer
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation import retention, store

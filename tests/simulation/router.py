@@ -13,11 +13,11 @@ from kafkaio import KafkaException, TopicPartition
 from kafkaio.batches import last_per_key, poll_batch
 from kafkaio.clients import new_consumer, new_producer
 from kafkaio.drain_barrier import DrainBarrier
-from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.format_watch import FormatWatch
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.recipient_lists import RecipientLists
+from kafkaio.writing import driver_writer
 from sluicemq.formats.errors import RecordError
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.scheduler import scheduler
@@ -135,7 +135,7 @@ class Router:
         return None if last is None else position_in(last.value())
 
     def _append(self, partition, value):
-        [offset] = driver_writer(self._kafka).write([Record(self._topics.router, partition, KEY, value)])
+        _, offset = driver_writer(self._kafka).write(self._topics.router, KEY, value, partition=partition)
         return offset
 
 

@@ -275,7 +275,7 @@ class Clients:
         if not queue or (handle := queue[0]).phase is not Phase.HELD:
             return
         handle.enter(Phase.REQUESTED)
-        self._send(handle, self._request_of(handle, may_repeat=handle.clean_start))
+        self._send(handle, self._request_of(handle, may_repeat=True))
 
     def _request_of(self, handle: SessionHandle, *, may_repeat: bool) -> ConnectRequested:
         connection = self._registry[handle]

@@ -147,8 +147,7 @@ def operations(app):
 def kafka_writes(services, cluster, fakes, monkeypatch):
     """Fills the fake cluster, and replaces the Kafka clients that it still has. The mock gets their writes."""
     kafka, numbers = MagicMock(), itertools.count()
-    kafka.flush.return_value = 0
-    for name in ("cluster.maintenance.Writer", "traces.Offsets", "traces.new_producer"):
+    for name in ("cluster.maintenance.Writer", "traces.Offsets", "traces.Writer"):
         monkeypatch.setattr(f"admin.{name}", lambda *_, **__: kafka)
     monkeypatch.setattr("admin.traces.follow", lambda *_: (time.sleep(0.05) for _ in itertools.count()))
     monkeypatch.setattr("admin.traces.uuid", MagicMock(uuid4=lambda: MagicMock(hex=f"t{next(numbers)}")))

@@ -11,9 +11,9 @@ from fastapi.testclient import TestClient
 
 from admin.api.problems import MEDIA_TYPE
 from admin.clients.publishing import Publisher
-from admin.clients.writing import Writer
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import MessageProperties, PublishRecord
+from kafkaio.writing import Writer
 from tests.admin.api.cluster import FakeCluster
 
 pytestmark = pytest.mark.integration

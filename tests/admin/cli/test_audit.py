@@ -11,7 +11,6 @@ import typer
 
 from admin.cli.auditing import UNAUDITED, add_auditing
 from admin.cli.main import app
-from admin.clients.writing import Writer
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import GatewayState
@@ -21,6 +20,7 @@ from identity.database import open_database
 from identity.dump import dump_rows
 from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
 from identity.unauthorized import Unauthorized, UnauthorizedClients
+from kafkaio.writing import Writer
 from tests.admin.cluster.fakes import SINK
 
 SECRET = "never-to-be-shown"

@@ -4,7 +4,6 @@ from contextlib import closing
 
 import pytest
 
-from admin.clients.writing import Writer
 from admin.share_entities import entity_topic
 from contracts import state_record, subscription_record, typed_json
 from contracts.application_shares import consumer_group, share_target
@@ -16,6 +15,7 @@ from contracts.wall_clock import epoch_ms
 from kafkaio import TopicPartition
 from kafkaio.clients import new_consumer
 from kafkaio.topics import create_topics, partition_count
+from kafkaio.writing import Writer
 from sluicemq.formats.message_table import PROBE_KEY
 from tests.edge.gateway.delivery.devices.client import message_headers
 

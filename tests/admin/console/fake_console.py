@@ -113,14 +113,14 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
     """Report component states until stopped."""
     began_ms = round(time.time() * 1000) - 9_000_000
     gateway = replace(
-        GATEWAY, started_at_ms=began_ms, version="0.5.0", connections=31, subscriptions=33, memory_bytes=96_000_000,
+        GATEWAY, started_at_ms=began_ms, version="0.6.0", connections=31, subscriptions=33, memory_bytes=96_000_000,
         cpu_percent=11.5, listeners={"tcp": "127.0.0.1:1883", "ws": "127.0.0.1:8084"},
         router=replace(GATEWAY.router, latency_ms=Latency(3.9, 4.2, 17.5, 60), backlog=0),
         share_strategies={"": "round_robin"},
         counters={"connects": 31, "publishes": 912_345, "deliveries": 1_824_690, "dropped_slow": 3, "refused": 2},
     )  # fmt: skip
     router = replace(
-        ACTIVE, started_at_ms=began_ms, version="0.5.0", trigger="realtime", rollover_seconds=60.0, generation=4,
+        ACTIVE, started_at_ms=began_ms, version="0.6.0", trigger="realtime", rollover_seconds=60.0, generation=4,
         generation_started_at_ms=began_ms + 240_000, rollovers=3, shapes=4, last_rollover_ms=840, hooks=HOOKS,
     )  # fmt: skip
     listeners = {"tcp": "127.0.0.1:1884", "ws": "127.0.0.1:8085"}
@@ -146,7 +146,7 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
             replace(gateway, at_ms=at_ms, messages=rates, failing=failing, unauthenticated_listeners=exposed),
             replace(other, at_ms=at_ms, messages=Rates(60.0 + number % 4, 118.0 + number % 9, 0.0)),
             replace(router, at_ms=at_ms, failing=failing),
-            replace(STANDBY, at_ms=at_ms, started_at_ms=began_ms, version="0.5.0"),
+            replace(STANDBY, at_ms=at_ms, started_at_ms=began_ms, version="0.6.0"),
             replace(
                 SINK,
                 at_ms=at_ms,

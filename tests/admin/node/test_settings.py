@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from admin.clients.writing import Writer
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from bench.relay import KafkaRelay
 from contracts.cluster_settings import KEY_PREFIX
@@ -13,6 +12,7 @@ from kafkaio.agreement import Agreement
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.settings_log import SettingsLog
+from kafkaio.writing import Writer
 from sluicemq.kafka.errors import SettingsConflictError
 from tests.edge.gateway.delivery.applications.test_on_kafka import application as session
 from tests.edge.gateway.delivery.devices.client import message_headers

@@ -62,7 +62,7 @@ class Simulation:
     def at(self, _topic, _partition, offsets):
         return {one.offset(): one for one in self.log if one.offset() in offsets}
 
-    def prepare(self, messages):
+    def prepare(self, messages, _key_of):
         return [one.payload if self.has_room else None for one in messages]
 
     def write(self, _transaction, ready):

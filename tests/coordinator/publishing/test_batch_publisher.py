@@ -47,7 +47,9 @@ def publication(topic, value=b"", *, retain=False, exchange=0):
 
 def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
-        of=lambda wanted: [RoutesTooLargeError(0) if one[0] == "fleet" else ROUTES for one in wanted],
+        of=lambda wanted: [
+            RoutesTooLargeError({0: 1}, {0: 0}) if one[0] == "fleet" else ROUTES for one in wanted
+        ],
         subscriptions_read=READ,
         version=(),
     )

@@ -5,12 +5,19 @@ from unittest.mock import Mock
 import pytest
 
 from contracts.probe_record import ProbeAnswer
-from contracts.record_sizes import MIN_ROUTES_ROOM
 from contracts.route_table import DEVICE
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
-from coordinator.subscriptions.pending_routes import PendingRoutes
+from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from sluicemq.kafka.timeouts import RoundTrip
+
+
+def fits(routes):
+    try:
+        routes.header("fleet", 1)
+    except RoutesTooLargeError:
+        return False
+    return True
 
 
 @pytest.mark.parametrize("unsent_records", [0, 1])
@@ -52,7 +59,7 @@ def test_only_a_silent_router_is_fenced_for_a_publish_that_waits(cause, monkeypa
         loop.time.return_value = second
         if cause == "behind":
             prober.answered(ProbeAnswer(1, 0, second, 0, 0, 1))  # one of the six parts
-        assert not routes.fits("fleet", 1, MIN_ROUTES_ROOM)
+        assert not fits(routes)
 
     fences = appender.enqueue.call_args_list
     assert len(fences) == (3 if is_down else 0)
@@ -61,7 +68,7 @@ def test_only_a_silent_router_is_fenced_for_a_publish_that_waits(cause, monkeypa
         assert headers == [("fence", b"25000,25000")]
         assert len(routes) == 50_000
         written(None, None)
-    assert routes.fits("fleet", 1, MIN_ROUTES_ROOM) == is_down
+    assert fits(routes) == is_down
 
 
 def test_a_router_that_has_just_returned_is_not_fenced_while_it_starts_again(monkeypatch):
@@ -76,5 +83,5 @@ def test_a_router_that_has_just_returned_is_not_fenced_while_it_starts_again(mon
     prober.answered(ProbeAnswer(1, 0, 0, 0, 0, 1))  # one of the two parts
     for second, fences in ((65, 0), (71, 2)):
         loop.time.return_value = second
-        assert not routes.fits("fleet", 1, MIN_ROUTES_ROOM)
+        assert not fits(routes)
         assert appender.enqueue.call_count == fences

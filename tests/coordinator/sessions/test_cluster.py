@@ -19,8 +19,6 @@ from bench.relay import KafkaRelay
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.session_event import ConnectRequested, SessionEvent, WillBegun
 from contracts.will_record import Will as WillRecord
-from contracts.will_record import will_header
-from coordinator.logs import report
 from coordinator.sessions.will_publications import WillPublications
 from edge.client import Client, ConnectionLostError
 from edge.gateway.connections.session_events import SessionEvents
@@ -301,7 +299,7 @@ def killed(connection: str, topic: str, expiry: int = 0, **will: Any) -> Connect
 async def test_a_lost_gateways_wills_are_published_once(
     two: tuple[MqttAddress, MqttAddress], start: Starting, cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
-    """I8: once each, whether or not the gateway had published it; delayed wills when they are due."""
+    """I8: once each; delayed wills when they are due."""
     gateway, _ = await start("gw3")
     watch, name, topic = Watch(cluster), unique("lost"), unique("lost")
     watcher = await join(two[1], unique("watcher"))
@@ -313,23 +311,14 @@ async def test_a_lost_gateways_wills_are_published_once(
         "large": killed("b", f"{topic}/large", payload=large),
         "empty": killed("c", f"{topic}/empty", payload=b""),
         "begun": killed("d", f"{topic}/begun"),
-        "there": killed("e", f"{topic}/there"),
         "waits": killed("f", f"{topic}/waits", 60, properties=said),
         "expires": killed("g", f"{topic}/expires", 1, properties=Properties(will_delay_interval=60)),
         "resumed": killed("h", f"{topic}/resumed", 60, properties=Properties(will_delay_interval=60)),
     }
     durable, began_at_ms = Durable(), time.time_ns() // 1_000_000
-    gateway.coordinator.context.appender.append(
-        cluster.topics.publishes,
-        b"gone",
-        f"{topic}/there".encode(),
-        [will_header("e")],
-        partial(report, durable.one()),
-    )
     for kind, request in wills.items():
         SessionEvents(gateway.edge.context.link).send(f"{name}-{kind}", request, durable.one())
     SessionEvents(gateway.edge.context.link).send(f"{name}-begun", WillBegun("d", began_at_ms), durable.one())
-    SessionEvents(gateway.edge.context.link).send(f"{name}-there", WillBegun("e", began_at_ms), durable.one())
     await durable.all()
     back = await join(two[0], f"{name}-resumed", 60)
     assert present(back)

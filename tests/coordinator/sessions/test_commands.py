@@ -40,7 +40,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
     "one that is there": ([connect("a"), END], ["disconnect a@gw1", "done ()"]),
     "one that is away": ([connect("a", expiry=60), ended("a"), END], ["not_connected ()"]),
     "one whose will waits": (
-        [connect("a", expiry=60), ended("a", will_delay=5), END], ["not_connected ()"]
+        [willing("a", expiry=60, delay=5), left("a"), END], ["not_connected ()"]
     ),
     "its session stays": (
         [connect("a", expiry=60), subscribed("a", "f"), END, ended("a"), connect("b")],

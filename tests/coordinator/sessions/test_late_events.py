@@ -74,10 +74,16 @@ def test_no_tolerated_clock_rejects_a_moving_client_or_admits_a_late_connect(bro
         ([NEWER], 22_001, False),
         ([NEWER, end_of(NEWER)], 19_999, True),
         ([NEWER, end_of(NEWER)], 20_001, False),
-        ([replace(NEWER, expiry=0)], 20_001, False),
+        ([replace(NEWER, expiry=0)], 20_001, True),
+        ([connect("gw1", 1_000), NEWER], 20_001, True),
+        ([connect("gw1", 20_000)], 20_001, False),
     ],
 )
-def test_a_clean_start_that_may_have_been_overtaken_has_to_be_repeated(history, received_at_ms, is_asked):
-    ownership, request = after(*history), connect("gw1", received_at_ms, clean_start=True, may_repeat=True)
+@pytest.mark.parametrize("clean_start", [False, True])
+def test_a_connect_that_may_have_been_overtaken_has_to_be_repeated(
+    history, received_at_ms, is_asked, clean_start
+):
+    ownership = after(*history)
+    request = connect("gw1", received_at_ms, clean_start=clean_start, may_repeat=True)
     effects = ownership.apply("id", request, received_at_ms + 700)
     assert (effects == [Answer("gw1", "id", Rejected(request.connection, 0x8E, True))]) is is_asked

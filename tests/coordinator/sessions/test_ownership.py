@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import pytest
 
@@ -26,7 +27,7 @@ from contracts.session_event import (
     Unsubscribed,
     WillBegun,
 )
-from contracts.session_record import PendingReturn, decode_key
+from contracts.session_record import LINGERING, PendingReturn, StoredWill, WillPart, decode_key
 from contracts.will_record import Will
 from coordinator.sessions.effects import (
     Answer,
@@ -176,10 +177,6 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
     "the will that waited is settled": (
         [connect("a", expiry=60), ended("a", will_delay=5), connect("b", "gw2"), ended("a")],
         ["grant b@gw2 present"],
-    ),
-    "a will's delay without a session that it could wait in": (
-        [connect("a"), connect("b"), ended("a", will_delay=5)],
-        ["grant b@gw1"],
     ),
     "a will, published by its node": ([willing("a"), ended("a")], []),
     "a will, left by its node": ([willing("a"), left("a")], ["will of a"]),
@@ -581,13 +578,18 @@ def test_a_lost_gateways_will_waits_for_its_delay_or_the_sessions_end(
     assert {at: words for at, words in happened.items() if words} == expected | session_end
 
 
-def test_a_will_delay_that_began_at_the_gateway_continues() -> None:
-    begun = [willing("a", expiry=60, delay=10), ended("a", at_ms=1_000, will_delay=10)]
-    ownership, _ = run(*begun)
-    assert said(ownership.lose(GW1, 9_000)) == []
-    assert ownership.next_deadline_ms == 11_000
-    ownership, _ = run(*begun)
-    assert said(ownership.lose(GW1, 12_000)) == ["will of a"]
+@pytest.mark.parametrize("is_reported", [True, False])
+def test_a_will_that_a_gateway_before_0_2_0_was_delaying_comes_once(is_reported) -> None:
+    stored = run(willing("a", expiry=60, delay=10))[0].session(ID)
+    ownership = Ownership()
+    ownership.restore(ID, WillPart("a"), StoredWill("a", Will("t", b"gone", (), 10)))
+    ownership.restore(ID, None, replace(stored, state=LINGERING, ended_at_ms=1_000))
+    if is_reported:  # The gateway has published it, and then stopped.
+        assert ownership.apply(ID, WillBegun("a", 11_000), 11_000) == []
+        assert said(ownership.apply(ID, ended("a", expiry=60, at_ms=11_000), 11_000)) == []
+    effects = [*ownership.lose(GW1, 20_000), *ownership.expire(30_000)]
+    assert said(effects) == ([] if is_reported else ["will of a"])
+    assert said(ownership.apply(ID, connect("b", "gw2", 60), 31_000)) == ["grant b@gw2 present"]
 
 
 @pytest.mark.parametrize(("back_at_ms", "expected"), [(7_000, []), (13_000, ["will of a"])])
@@ -596,21 +598,10 @@ def test_will_delay_is_compared_with_the_connect_time_not_the_grant_time(
 ) -> None:
     back = ConnectRequested("gw2", "gw2-boot", "b", False, 60, 5, DEVICE, back_at_ms)
     words = [*expected, "grant b@gw2 present"]
-    # The connect waits because the gateway's loss is not detected yet …
-    ownership, _ = run(
-        willing("a", expiry=60, delay=10), ended("a", at_ms=1_000, will_delay=10), back, now_ms=back_at_ms
-    )
-    assert said(ownership.lose(GW1, 14_000)) == words
-    # … or because the owner was unavailable.
+    # The connect waits because the owner was unavailable.
     ownership, _ = run(willing("a", expiry=60, delay=6))
     ownership.lose(GW1, 5_000)
     assert said(ownership.apply(ID, back, 14_000)) == words
-
-
-def test_a_will_that_its_lost_gateway_was_about_to_publish_is_looked_for() -> None:
-    ownership, _ = run(willing("a", expiry=60, delay=10), WillBegun("a", 7), WillBegun("other", 9))
-    [will] = [effect for effect in ownership.lose(GW1, 5_000) if isinstance(effect, PublishWill)]
-    assert will.stored.begun_at_ms == 7
 
 
 def test_loss_and_expiry_publish_wills_in_batches() -> None:

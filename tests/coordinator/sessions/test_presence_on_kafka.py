@@ -50,7 +50,7 @@ async def test_postponed_messages_survive_their_owner_and_a_stopping_gateway_rep
 
     def limited_header(routes, topic, *others):
         if topic in crowded:
-            raise RoutesTooLargeError(0)
+            raise RoutesTooLargeError({0: 1}, {0: 0})
         return header(routes, topic, *others)
 
     monkeypatch.setattr(PendingRoutes, "header", limited_header)

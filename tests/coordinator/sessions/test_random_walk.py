@@ -36,7 +36,6 @@ from contracts.session_event import (
     SessionEvent,
     Subscribed,
     Subscription,
-    WillBegun,
 )
 from contracts.session_record import CONNECTED, SessionRecord, decode_key
 from contracts.will_record import Will
@@ -168,9 +167,6 @@ class Gateway:
     boot: str
     asking: dict[str, ConnectRequested] = field(default_factory=dict)
     live: dict[str, ConnectRequested] = field(default_factory=dict)
-    lingering: set[str] = field(default_factory=set)
-    publishing: dict[str, ConnectionEnded] = field(default_factory=dict)
-    """Connections whose will is in flight, and the end to report afterwards."""
     answers: deque[SessionAnswer] = field(default_factory=deque)
     disconnects: deque[DisconnectWanted] = field(default_factory=deque)
 
@@ -212,9 +208,6 @@ class World:
             self.hear,
             self.obey,
             self.obey,
-            self.settle,
-            self.publish,
-            self.publish,
         ]
         if self.random.random() < 0.02:
             self.die(gateway)
@@ -231,8 +224,6 @@ class World:
         """A client connects; its local connection ends first, as in edge.gateway.sessions.clients."""
         for connection in [*gateway.live, *gateway.asking]:
             self.end(gateway, connection)
-        if gateway.publishing:
-            return  # it waits for their ends
         asked = ConnectRequested(
             gateway.node,
             gateway.boot,
@@ -250,7 +241,7 @@ class World:
 
     def leave(self, gateway: Gateway) -> None:
         for connection in [*gateway.live, *gateway.asking][:1]:
-            self.end(gateway, connection, is_taken_over=False, says_goodbye=self.random.random() < 0.3)
+            self.end(gateway, connection, says_goodbye=self.random.random() < 0.3)
 
     def subscribe(self, gateway: Gateway) -> None:
         for connection, asked in gateway.live.items():
@@ -290,36 +281,8 @@ class World:
         connection = gateway.disconnects.popleft().connection
         if connection in gateway.live or connection in gateway.asking:
             self.end(gateway, connection)
-        elif connection in gateway.lingering:
-            self.settle(gateway, is_due=False)
-        elif connection not in gateway.publishing:
+        else:
             self.log.append(ConnectionEnded(gateway.node, gateway.boot, connection, None, self.now))
-
-    def settle(self, gateway: Gateway, is_due: bool = True) -> None:
-        """A will becomes due, or is left to its owner."""
-        for connection in list(gateway.lingering)[:1]:
-            gateway.lingering.discard(connection)
-            ended = ConnectionEnded(gateway.node, gateway.boot, connection, None, self.now)
-            if is_due:
-                self.begin(gateway, ended)
-            else:
-                self.log.append(replace(ended, is_will_left=True))
-
-    def begin(self, gateway: Gateway, ended: ConnectionEnded) -> None:
-        """Announce a will before publishing it."""
-        self.log.append(WillBegun(ended.connection, self.now))
-        gateway.publishing[ended.connection] = ended
-
-    def publish(self, gateway: Gateway) -> None:
-        """A will reaches the publish log, or its connection's end is reported afterwards."""
-        for connection, ended in list(gateway.publishing.items())[:1]:
-            if self.wills.published[connection]:
-                self.log.append(gateway.publishing.pop(connection))
-            elif self.random.random() < 0.1:  # it cannot any more
-                del gateway.publishing[connection]
-                self.log.append(replace(ended, is_will_left=True))
-            else:
-                self.wills.publish(connection)
 
     def give_up(self, gateway: Gateway) -> None:
         """The gateway stalls, but not long enough to be lost."""
@@ -329,10 +292,8 @@ class World:
             ended = ConnectionEnded(gateway.node, gateway.boot, connection, asked.expiry, self.now)
             self.log.append(replace(ended, is_will_left=asked.will is not None))
 
-    def end(
-        self, gateway: Gateway, connection: str, *, is_taken_over: bool = True, says_goodbye: bool = False
-    ) -> None:
-        """A connection ends, and its will is published, or waits for its delay, or is left to its owner, or void."""
+    def end(self, gateway: Gateway, connection: str, *, says_goodbye: bool = False) -> None:
+        """A connection ends, and its will is left to its owner, or void."""
         asked = gateway.live.pop(connection, None)
         gateway.asking.pop(connection, None)
         expiry = None if asked is None else asked.expiry
@@ -341,14 +302,7 @@ class World:
             self.log.append(ended)
             return
         self.wills.over(asked)
-        delay = min(asked.will.delay, asked.expiry)
-        if delay and is_taken_over:
-            self.log.append(replace(ended, is_will_left=True))
-        elif delay:
-            gateway.lingering.add(connection)
-            self.log.append(replace(ended, will_delay=delay))
-        else:
-            self.begin(gateway, ended)
+        self.log.append(replace(ended, is_will_left=True))
 
     def die(self, gateway: Gateway) -> None:
         """The process is killed, and comes back; later its loss is noticed."""
@@ -394,8 +348,6 @@ class World:
             for gateway in self.gateways.values():
                 self.hear(gateway)
                 self.obey(gateway)
-                self.settle(gateway)
-                self.publish(gateway)
 
     def apply(self) -> None:
         event = self.log.popleft()
@@ -451,9 +403,7 @@ class World:
             elif isinstance(effect, Disconnect):
                 self.gateways[effect.node].disconnects.append(effect.wanted)
             elif isinstance(effect, PublishWill):
-                # A will that its gateway published is found, because it was announced first.
-                if effect.stored.begun_at_ms is None or not self.wills.published[effect.stored.connection]:
-                    self.wills.publish(effect.stored.connection)
+                self.wills.publish(effect.stored.connection)
             elif isinstance(effect, Answer):
                 if isinstance(effect.answer, Granted):
                     self.check(effect.answer)

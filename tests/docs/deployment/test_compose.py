@@ -90,7 +90,7 @@ def test_one_default_service_builds_each_image(services, image):
 def test_images_and_mounts_are_valid(services: dict[str, Any]) -> None:
     for name, image in OURS.items():
         service = services[name]
-        assert service["image"] == f"sluicemq-{image}:0.5.0"
+        assert service["image"] == f"sluicemq-{image}:0.6.0"
         # The non-root user can write only to folders that it owns in the image.
         made = {"spark": {"/checkpoint", "/archive"}}.get(image, set())
         for mount in service.get("volumes", []):

@@ -293,7 +293,7 @@ def test_there_are_enough_task_slots() -> None:
 
 def test_all_referenced_images_have_a_dockerfile() -> None:
     images = {found.container["image"] for found in pods() if "image" in found.container}
-    built = {f"sluicemq-{path.stem}:0.5.0" for path in (DEPLOY / "images").glob("*.Dockerfile")}
+    built = {f"sluicemq-{path.stem}:0.6.0" for path in (DEPLOY / "images").glob("*.Dockerfile")}
     assert images == built
     assert submit_settings()["spark.kubernetes.container.image"] in built
 

@@ -17,8 +17,8 @@ from edge.mqtt.properties import Properties
 from identity.audit import AuditTrail
 from identity.database import open_database
 from kafkaio.offsets import Offsets
-from kafkaio.producing import BatchWriter
 from kafkaio.ranges import RangeReader
+from kafkaio.writing import Record, Writer
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
@@ -44,9 +44,9 @@ def route_again(stack, name):
     """Repeat an integration's dead letters, as a router does that starts again from an earlier position."""
     topic = stack.topics.application(integration_session.dead_letters_client_id(name))
     records = list(RangeReader(stack.kafka).records(topic, 0, 0, Offsets(stack.kafka).end(topic)))
-    with closing(BatchWriter(stack.kafka)) as writer, writer.batch() as produce:
-        for record in records:
-            produce(topic, record.value(), record.key(), headers=record.headers())
+    Writer(stack.kafka).write_all(
+        Record(topic, record.key(), record.value(), record.headers()) for record in records
+    )
 
 
 async def test_a_resend_keeps_the_message_and_reaches_nobody_else(

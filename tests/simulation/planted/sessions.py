@@ -88,7 +88,7 @@ FAULTS = {
         edits=[
             Edit(
                 "coordinator.sessions.ownership:Ownership._ended",
-                "if is_known and not lingers and not event.is_will_left:",
+                "if is_known and not event.is_will_left:",
                 "if False:",
             )
         ],
@@ -116,7 +116,9 @@ FAULTS = {
         description="`WillPublications` leaves a will out of the transaction that deletes it.",
         edits=[
             Edit(
-                "coordinator.sessions.will_publications:WillPublications.write", "prepared.unpublished", "[]"
+                "coordinator.sessions.will_publications:WillPublications.write",
+                "(transaction, prepared)",
+                "(transaction, [])",
             )
         ],
         violates={Guarantee.WILLS},

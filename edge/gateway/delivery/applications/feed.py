@@ -27,7 +27,7 @@ from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.pacing import Pace
 from kafkaio import Message as KafkaMessage
-from kafkaio.gaps import MARKERS_IN_A_ROW
+from kafkaio.gaps import may_be_gap
 from kafkaio.records import position_of, record_headers
 from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
@@ -162,8 +162,9 @@ class ApplicationFeed:
         if self._is_over or self._is_skipping:
             return
         _, offset = position_of(record)
-        if self._first_position < self.reading.position < offset - MARKERS_IN_A_ROW:
-            self._jumped(self.reading.position)
+        position = self.reading.position
+        if self._first_position < position < offset and may_be_gap(position, offset):
+            self._jumped(position)
         was_evicted = bool(self._evicted) and self._take_evicted(offset)
         headers = record_headers(record)
         if probe_record.is_answer(headers):

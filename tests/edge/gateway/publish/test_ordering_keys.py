@@ -46,10 +46,9 @@ async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, 
     assert [one.source_partition for one in begun_exchanges(cluster)] == [expected[DATA]]
 
 
-def test_a_lost_gateways_will_is_written_and_found_by_the_rule(cluster):
-    wills = WillPublications(cluster.kafka, cluster.topics, PARTITIONER, batch_publisher(cluster))
-    lost = [PublishWill("node", StoredWill("connection", WillRecord(DEATH, b"x"), begun_at_ms=0))]
+def test_a_lost_gateways_will_is_written_by_the_rule(cluster):
+    wills = WillPublications(batch_publisher(cluster))
+    lost = [PublishWill("node", StoredWill("connection", WillRecord(DEATH, b"x")))]
     with transaction(fencing_producer(cluster.kafka, cluster.topics.prefix), cluster.kafka) as writing:
         wills.write(writing, wills.prepare(lost))
-    assert wills.prepare(lost).unpublished == []
     assert published(cluster) == {DEATH: BY_RULE[DEATH]}

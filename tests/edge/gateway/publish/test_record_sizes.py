@@ -62,6 +62,7 @@ async def test_wills_and_delayed_messages_wait_for_room_in_order(cluster, start)
     pending.on_too_large = None  # As with a router that answers, and has yet to load these routes.
     for number in range(50_000):
         pending.add(0, number, "fleet", f"{number:036}", DEVICE)
+    pending.advance(0, 50_000)
     peer, other = await Peer.connect(address), await Peer.connect(address)
     await peer.publish("$delayed/0/fleet", "first")
     await peer.publish("$delayed/0/fleet", "second", qos=0)

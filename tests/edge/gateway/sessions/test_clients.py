@@ -543,9 +543,10 @@ async def test_a_stopping_node_closes_waiting_connects_without_a_refusal() -> No
 
 
 @pytest.mark.parametrize(("pipelined", "has_closed"), [(b"", False), (b"\xe0\x00", True), (b"", True)])
-async def test_a_clean_start_is_repeated_unless_its_client_has_given_up(pipelined, has_closed):
+@pytest.mark.parametrize("clean_start", [False, True])
+async def test_a_request_is_repeated_unless_its_client_has_given_up(pipelined, has_closed, clean_start):
     here = Harness()
-    connection = here.connect(clean_start=True)
+    connection = here.connect(clean_start=clean_start)
     connection.data_received(pipelined)
     if has_closed:
         connection.connection_lost(None)
