@@ -77,7 +77,7 @@ Retention = Annotated[
         envvar=RETENTION_VARIABLE,
         metavar="DURATION",
         help="How long Kafka keeps messages, such as 12h or 30d. Queues of APPLICATIONs and integrations, and replays,"
-        " reach back no further (docs/disk.md).",
+        " reach back no further (docs/topics.md).",
         show_default="7d",
     ),
 ]

@@ -41,5 +41,5 @@ def disk_problem(disk: DiskState) -> str | None:
     largest = listed([f"{name} ({size(used)})" for name, used in disk.largest.items()])
     return (
         f"{state}: broker {disk.broker} has {size(disk.free_bytes)} free. Its largest topics are {largest}."
-        " Add space, or shorten SLUICEMQ_RETENTION (docs/disk.md)"
+        " Add space, or shorten SLUICEMQ_RETENTION (docs/topics.md)"
     )

@@ -43,7 +43,7 @@ def make_room(
     if free < START_BYTES:
         raise AdminError(
             f"The disk of {data.path} is full: {size(free)} are free, and a start needs {size(START_BYTES)}. Free"
-            " some space, or delete older messages with a shorter --retention, such as 1h (docs/disk.md)."
+            " some space, or delete older messages with a shorter --retention, such as 1h (docs/topics.md)."
         )
     on_event(f"The disk of {data.path} had {size(before)} free, and now has {size(free)}.")
 

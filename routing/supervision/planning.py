@@ -396,7 +396,7 @@ class Planner:
         except LogTruncatedError as error:
             raise CheckpointError(
                 f"{origin} does not match Kafka: {error}. New messages would be skipped or "
-                'dropped as duplicates. Check --kafka and --checkpoint, or see "Kafka lost data" in docs/operations.md.'
+                'dropped as duplicates. Check --kafka and --checkpoint, or see "Kafka lost data" in docs/backup.md.'
             ) from None
         return topic_id
 

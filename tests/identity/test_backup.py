@@ -1,4 +1,4 @@
-"""The identity database's backup and restore procedure from docs/operations.md."""
+"""The identity database's backup and restore procedure from docs/backup.md."""
 
 from __future__ import annotations
 

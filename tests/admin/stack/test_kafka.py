@@ -44,7 +44,7 @@ def test_data_survives_kill_and_stop_and_being_copied(tmp_path: Path) -> None:
         supervisor.wait_for_restart("kafka", 0, STARTED, SECONDS_TO_START)
         _produce(broker.bootstrap, "kept", "two")
         assert supervisor.restarts("kafka") == 1
-    # A copy of a stopped broker's folder is a backup (docs/operations.md), and works at another path.
+    # A copy of a stopped broker's folder is a backup (docs/backup.md), and works at another path.
     shutil.copytree(tmp_path / "data", tmp_path / "copy")
     shutil.rmtree(tmp_path / "data")
     with running_kafka(tmp_path / "copy", stop_timeout=0) as (again, supervisor):
