@@ -1,4 +1,4 @@
-"""Takes the docs' screenshots of the console, on a real stack that replays the demo's data. It takes five minutes.
+"""Takes the docs' screenshots of the console, on a real stack with a fleet and the demo's data. It takes 8 minutes.
 
 python -m tools.screenshots docs/console
 """
@@ -44,9 +44,10 @@ PAGES = {
 }
 """By file name."""
 
-_TRAFFIC_SECONDS = 150.0
-"""Before the first screenshot, so that the charts have lines."""
-_USERS = ("stations", "dashboards")
+_TRAFFIC_SECONDS = 390.0
+"""Before the first screenshot, so that the charts show warm JVMs."""
+_METERS = 2_000
+_USERS = ("stations", "dashboards", "meters")
 _PASSWORD = secrets.token_urlsafe()
 
 
@@ -86,23 +87,49 @@ def _add_identities(url: str) -> None:
 async def _photograph_under_traffic(stack: Stack, folder: Path) -> None:
     async with asyncio.TaskGroup() as group:
         traffic = group.create_task(_traffic(stack.mqtt))
+        fleet = group.create_task(_fleet(stack.mqtt))
         await asyncio.sleep(_TRAFFIC_SECONDS)
         await asyncio.to_thread(_photograph, stack, folder)
         traffic.cancel()
+        fleet.cancel()
+
+
+async def _connect(node: MqttAddress, client_id: str, user: str, *, clean_start: bool = True) -> Client:
+    packet = Connect(
+        client_id, clean_start=clean_start, keep_alive=0, user_name=user, password=_PASSWORD.encode()
+    )
+    return await Client.connect(node.host, node.port, packet)
+
+
+async def _fleet(nodes: Sequence[MqttAddress]) -> None:
+    """Persistent meters arrive, wait for commands, and take turns to report to one backend."""
+    backend = await _connect(nodes[0], "billing", "dashboards")
+    await backend.subscribe(Subscription("meters/+/energy", 1))
+    meters: list[Client] = []
+
+    async def arrive() -> None:
+        for number in range(_METERS):
+            meter = await _connect(
+                nodes[number % len(nodes)], f"meter-{number:04}", "meters", clean_start=False
+            )
+            await meter.subscribe(Subscription(f"meters/{number:04}/commands", 1))
+            meters.append(meter)
+
+    async with asyncio.TaskGroup() as group:
+        group.create_task(arrive())
+        for turn in itertools.count():
+            for number in range(turn % 100, len(meters), 100):
+                meters[number].publish(f"meters/{number:04}/energy", b'{"wh": %d}' % turn, 1)
+            await asyncio.sleep(0.1)
 
 
 async def _traffic(nodes: Sequence[MqttAddress]) -> None:
     """Two weather stations publish at a varying rate, and three dashboards subscribe."""
-
-    async def connect(node: MqttAddress, client_id: str, user: str) -> Client:
-        packet = Connect(client_id, keep_alive=0, user_name=user, password=_PASSWORD.encode())
-        return await Client.connect(node.host, node.port, packet)
-
     for number, filter in enumerate(("weather/#", "weather/seattle/+", "alerts/#")):
-        dashboard = await connect(nodes[number % 2], f"dashboard-{number + 1}", "dashboards")
+        dashboard = await _connect(nodes[number % 2], f"dashboard-{number + 1}", "dashboards")
         await dashboard.subscribe(Subscription(filter, 1))
     stations = {
-        city: await connect(node, city, "stations")
+        city: await _connect(node, city, "stations")
         for city, node in (("seattle", nodes[-1]), ("san-francisco", nodes[0]))
     }
     for hours, (city, station) in enumerate(stations.items(), 1):
