@@ -77,18 +77,20 @@ async def running_nodes(cluster: Cluster, folder: Path) -> AsyncIterator[Startin
             "persistence_store": store,
         } | fields
         if role == "coordinator":
-            one = Coordinator(CoordinatorConfig(**settings), on_fatal)
+            started_node = Coordinator(CoordinatorConfig(**settings), on_fatal)
         else:
             config = GatewayConfig(role=role, **{"port": 0} | settings)
-            one = (create_edge if role == "edge" else Gateway)(config, on_fatal)
-        started.append(one)
-        address = await one.start()
-        return one, address and MqttAddress(node, *address)
+            started_node = (create_edge if role == "edge" else Gateway)(config, on_fatal)
+        started.append(started_node)
+        address = await started_node.start()
+        return started_node, address and MqttAddress(node, *address)
 
     try:
         yield start_one
     finally:
-        await asyncio.gather(*(one.stop() for one in started if not isinstance(one, Gateway | Coordinator)))
+        await asyncio.gather(
+            *(node.stop() for node in started if not isinstance(node, Gateway | Coordinator))
+        )
         await asyncio.gather(*(gateway.stop() for gateway in started))
 
 

@@ -76,7 +76,7 @@ async def test_a_share_group_divides_its_messages(connect, gateway, edge, topic)
         await member.subscribe(f"$share/workers/{topic}")
     await publish_all(await connect(gateway), topic, PAYLOADS)
     await eventually(lambda: sum(len(member.inbox) for member in members) >= len(PAYLOADS), "all messages")
-    assert sorted(one.payload.decode() for member in members for one in member.inbox) == PAYLOADS
+    assert sorted(message.payload.decode() for member in members for message in member.inbox) == PAYLOADS
     assert all(member.inbox for member in members)
 
 

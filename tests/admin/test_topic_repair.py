@@ -20,7 +20,9 @@ def state(name, replicas, defaults=()):
 
 
 def audit_of(*states, replication=None, overrides=""):
-    return TopicAudit(NAMES, {one.name: one for one in states}, TopicOverrides.parse(overrides), replication)
+    return TopicAudit(
+        NAMES, {state.name: state for state in states}, TopicOverrides.parse(overrides), replication
+    )
 
 
 def test_every_topic_under_the_prefix_needs_the_replication_of_the_publishes():
@@ -31,7 +33,9 @@ def test_every_topic_under_the_prefix_needs_the_replication_of_the_publishes():
         "tbmq._other",
     }
     audit = audit_of(state(NAMES.publishes, [[1, 2, 3]]), *(state(name, [[1]]) for name in later))
-    assert {one.topic for one in audit.differences([]) if one.setting == REPLICATION} == later
+    assert {
+        difference.topic for difference in audit.differences([]) if difference.setting == REPLICATION
+    } == later
 
 
 @pytest.mark.parametrize(
@@ -49,7 +53,7 @@ def test_every_topic_under_the_prefix_needs_the_replication_of_the_publishes():
 )
 def test_unsafe_cluster_defaults(setting, value, overrides, wanted):
     audit = audit_of(state(NAMES.application("a"), [[1, 2, 3]], {setting: value}), overrides=overrides)
-    assert [one.wanted for one in audit.differences([])] == wanted
+    assert [difference.wanted for difference in audit.differences([])] == wanted
 
 
 def test_warnings_about_the_cluster():
@@ -64,8 +68,10 @@ def test_new_replicas_keep_the_leader_and_spread_over_racks_and_brokers():
     brokers = [Broker(number, f"rack{number % 3}") for number in range(6)]
     audit = audit_of(state(NAMES.publishes, [[0]] * 4), replication=3)
     planned = plan_replicas(audit, brokers).values()
-    assert all(replicas[0] == 0 and {one % 3 for one in replicas} == {0, 1, 2} for replicas in planned)
-    assert Counter(one for replicas in planned for one in replicas[1:]) == {1: 2, 2: 2, 4: 2, 5: 2}
+    assert all(
+        replicas[0] == 0 and {brokers % 3 for brokers in replicas} == {0, 1, 2} for replicas in planned
+    )
+    assert Counter(brokers for replicas in planned for brokers in replicas[1:]) == {1: 2, 2: 2, 4: 2, 5: 2}
     with pytest.raises(AdminError, match="start the others"):
         plan_replicas(audit, brokers[:2])
 
@@ -86,8 +92,12 @@ def test_min_in_sync_is_raised_only_after_the_data_is_copied():
 def test_markers_that_an_earlier_release_keeps_for_a_day_are_a_warning_that_needs_no_confirmation():
     def found(name, value):
         audit = audit_of(state(name, [[1]], {"delete.retention.ms": value}))
-        wanted = [one for one in NAMES.shared() if one.name == name]
-        [difference] = [one for one in audit.differences(wanted) if one.setting == "delete.retention.ms"]
+        wanted = [topic for topic in NAMES.shared() if topic.name == name]
+        [difference] = [
+            difference
+            for difference in audit.differences(wanted)
+            if difference.setting == "delete.retention.ms"
+        ]
         return is_advisory(difference), obstacle(audit, difference) is None
 
     assert found(NAMES.edges, "86400000") == found(NAMES.share_states, "86400000") == (True, True)

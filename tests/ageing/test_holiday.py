@@ -75,7 +75,7 @@ def let_weeks_pass(kafka, kept=()):
         if policy == "delete" and topic.startswith("tbmq.") and topic not in kept:
             delete_records(kafka, topic, Offsets(kafka).ends(topic))
     admin = new_admin(kafka)
-    groups = [one.group_id for one in admin.list_consumer_groups().result().valid]
+    groups = [group.group_id for group in admin.list_consumer_groups().result().valid]
     for deleted in admin.delete_consumer_groups(groups).values():
         deleted.result()
 
@@ -85,7 +85,7 @@ def view_of(kafka):
 
 
 def gaps_of(kafka):
-    return {one.component: one.by_name for one in drops_of(view_of(kafka)) if one.reason == "retention"}
+    return {drop.component: drop.by_name for drop in drops_of(view_of(kafka)) if drop.reason == "retention"}
 
 
 def archived(folder):
@@ -167,14 +167,14 @@ async def test_the_same_with_a_spool_integrations_and_delta(options, tmp_path):
             assert archived(tmp_path / "archive") >= set(sent)
             with closing(sqlite3.connect(tmp_path / "messages.db")) as database:
                 rows = "".join(database.iterdump())
-            assert [rows.count(one.encode().hex().upper()) for one in sent] == [1] * len(sent)
+            assert [rows.count(message.encode().hex().upper()) for message in sent] == [1] * len(sent)
             let_weeks_pass(kafka, kept=(TOPICS.inbox, TOPICS.uplink("edge1")))
 
 
 @pytest.mark.long
 async def test_an_open_transaction_is_named_and_restarts_nothing(options):
     def warnings():
-        return [one.text for one in problems(view_of(kafka)) if one.kind != "format"]
+        return [problem.text for problem in problems(view_of(kafka)) if problem.kind != "format"]
 
     kafka = options.kafka
     with embedded_stack(replace(options, archive=None, persistence=False)) as stack:

@@ -49,8 +49,8 @@ def test_a_transaction_completes_when_the_request_for_its_marker_times_out(tmp_p
         with new_python_admin(kafka, 30) as python_admin:
             [quorum] = python_admin.describe_metadata_quorum()["topics"][0]["partitions"]
         # A frozen controller would add its own election to the time.
-        frozen = next(one for one in BROKERS if one not in (coordinator, quorum["leader_id"]))
-        replicas = [frozen, *(one for one in BROKERS if one != frozen)]
+        frozen = next(broker for broker in BROKERS if broker not in (coordinator, quorum["leader_id"]))
+        replicas = [frozen, *(broker for broker in BROKERS if broker != frozen)]
         admin.create_topics([NewTopic("t", 1, replica_assignment=[replicas])])["t"].result()
 
         def write(value):

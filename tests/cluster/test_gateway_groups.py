@@ -90,7 +90,7 @@ async def test_a_frozen_coordinator_costs_no_gateway_its_clients(deployment, cap
 async def test_a_node_whose_topics_are_offline_stops_no_other(deployment, caplog):
     admin = new_admin(deployment.kafka)
     unreplicated = [
-        NewTopic(one.name, 1, replica_assignment=[[3]]) for one in deployment.topics.of_node("gw2")
+        NewTopic(topic.name, 1, replica_assignment=[[3]]) for topic in deployment.topics.of_node("gw2")
     ]
     for created in admin.create_topics(unreplicated).values():
         created.result()

@@ -58,7 +58,7 @@ async def check_a_live_backup(terminal, stack, address):
     assert "not exact" in " ".join(saving.result().split())
     await publisher.client.disconnect()
     entries = folder.Reader(terminal.folder / "live", print).entries(folder.SESSIONS)
-    found = [int(one.payload) for one in entries if isinstance(one, Queued) and one.topic == "live"]
+    found = [int(entry.payload) for entry in entries if isinstance(entry, Queued) and entry.topic == "live"]
     assert found == list(range(max(len(found), 1_000)))
 
 
@@ -90,12 +90,12 @@ async def test_the_guide(tmp_path, secured_cluster, unique):
     partitions = (
         new_admin(secured_cluster.connection).list_topics(timeout=60).topics[topics.publishes].partitions
     )
-    assert [len(one.replicas) for one in partitions.values()] == [3] * 8
+    assert [len(partition.replicas) for partition in partitions.values()] == [3] * 8
     assert "lamp" in terminal.run(
         ["bash", "-ec"], "sluicemq credentials list --database sqlite:///identity.db"
     )
     with up(terminal, grown) as stack:
-        first, second = (MqttAddress(**one) for one in stack["mqtt"])
+        first, second = (MqttAddress(**address) for address in stack["mqtt"])
         reader = await Peer.connect(second)
         await reader.subscribe("state")
         assert await reader.payloads() == before[-1:]

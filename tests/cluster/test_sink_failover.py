@@ -61,6 +61,6 @@ def test_sink_and_status_outlast_a_frozen_broker(secured_cluster, unique, tmp_pa
         finally:
             secured_cluster.signal(leader, signal.SIGCONT)
             secured_cluster.wait_in_sync()
-        assert [one.payload for one in store.find(MessageRange("t"))] == [b"1"] * PARTITIONS + [
+        assert [message.payload for message in store.find(MessageRange("t"))] == [b"1"] * PARTITIONS + [
             b"2"
         ] * PARTITIONS

@@ -97,7 +97,7 @@ def test_every_python_client_renews_its_token_without_being_polled(connection):
         transactional.begin_transaction()
         transactional.produce("python", b"committed")
         transactional.commit_transaction(30)
-        assert [one.value() for one in consumer.consume(2, 30)] == [b"plain", b"committed"]
+        assert [record.value() for record in consumer.consume(2, 30)] == [b"plain", b"committed"]
         assert "python" in admin.list_topics(timeout=30).topics
         assert python_admin.names() == sorted(admin.list_topics(timeout=30).topics)
 

@@ -84,7 +84,7 @@ def test_no_topic_inherits_unclean_elections(managed, monkeypatch, caplog):
     assert topics(managed, "create", "--topic-prefix=unclean")[0] == 0
     create_topics(managed, names.of_node("later"))
     with topic_administration(managed) as administration:
-        administration.admin.await_leaders([one.name for one in names.of_node("later")])
+        administration.admin.await_leaders([topic.name for topic in names.of_node("later")])
         found = administration.admin.names("unclean.")
         assert set(topic_setting(managed, found, UNCLEAN_ELECTION).values()) == {"false"}
         administration.admin.configure({names.publishes: {UNCLEAN_ELECTION: "true"}})

@@ -57,7 +57,7 @@ def test_flag_then_environment_then_file(sluicemq, gateways, toml, monkeypatch):
     monkeypatch.setenv("LISTENER_TCP_BIND_PORT", "2")
     sluicemq(*command)
     sluicemq(*command, "--listen", "127.0.0.1:3")
-    assert [one.port for one in gateways] == [1, 2, 3]
+    assert [gateway.port for gateway in gateways] == [1, 2, 3]
     assert gateways[0].persistence_store == "redis://:hush@cache"
 
 
@@ -144,7 +144,7 @@ def test_an_edge_names_the_settings_that_it_ignores(sluicemq, gateways, toml, mo
     sluicemq(*command, "--role", "combined")
     assert not caplog.text
     sluicemq(*command)
-    assert [(one.role, one.lease) for one in gateways] == [("combined", 300), ("edge", 300)]
+    assert [(gateway.role, gateway.lease) for gateway in gateways] == [("combined", 300), ("edge", 300)]
     assert "store in " in caplog.text
     assert "MQTT_SESSIONS_LIMIT" in caplog.text
     assert "hush" not in caplog.text
@@ -227,9 +227,9 @@ def test_tbmq_names_reach_the_gateway(sluicemq, gateways, toml, monkeypatch):
         monkeypatch.setenv(name, value)
     command = ("gateway", "--config", toml(f"{GATEWAY}keep_alive_max = 5"))
     assert not sluicemq(*command).err
-    [one] = gateways
-    assert (one.topic_prefix, one.max_packet_size, one.keep_alive_max) == ("prod", 65536, 70)
-    assert (one.response_information, one.share_strategy) == ("replies/", "round_robin")
+    [gateway] = gateways
+    assert (gateway.topic_prefix, gateway.max_packet_size, gateway.keep_alive_max) == ("prod", 65536, 70)
+    assert (gateway.response_information, gateway.share_strategy) == ("replies/", "round_robin")
 
     monkeypatch.setenv("TB_KAFKA_TOPIC_PREFIX", "own")
     sluicemq(*command)

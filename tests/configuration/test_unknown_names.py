@@ -13,7 +13,7 @@ from identity.settings import load_settings
 def check(monkeypatch):
     def found(*names):
         monkeypatch.setattr("os.environ", dict.fromkeys(names, "x"))
-        return [(one.suggestion, one.is_fatal) for one in unknown_names({})]
+        return [(unknown.suggestion, unknown.is_fatal) for unknown in unknown_names({})]
 
     return found
 
@@ -131,6 +131,6 @@ def test_kubernetes_service_links_are_ignored(monkeypatch, service):
 )
 def test_unknown_keys(toml, text, meant, is_fatal):
     select_file(toml(text))
-    assert [(one.suggestion, one.is_fatal) for one in unknown_names({"router": ["hooks"]})] == [
+    assert [(unknown.suggestion, unknown.is_fatal) for unknown in unknown_names({"router": ["hooks"]})] == [
         (meant, is_fatal)
     ]

@@ -23,27 +23,34 @@ def statements() -> list[Statement]:
 
 def test_the_statement_lists_are_complete(statements: list[Statement]) -> None:
     """As many as the standards have, in appendix B."""
-    assert [sum(one.edition == edition for one in statements) for edition in ("v3", "v5")] == [141, 251]
+    assert [sum(statement.edition == edition for statement in statements) for edition in ("v3", "v5")] == [
+        141,
+        251,
+    ]
 
 
 def test_every_statement_has_a_test_or_a_reason(statements: list[Statement], shown: Shown) -> None:
     pending = read_pending()
     bare = [
-        f"{one.edition}:{one.id} ({one.says})"
-        for one in statements
-        if one.key not in shown and one.key not in pending and not one.does_not_apply
+        f"{statement.edition}:{statement.id} ({statement.says})"
+        for statement in statements
+        if statement.key not in shown and statement.key not in pending and not statement.does_not_apply
     ]
     assert not bare, "tag a test that shows each, or write in its line why it does not apply"
 
 
 def test_no_statement_has_both(statements: list[Statement], shown: Shown) -> None:
     pending = read_pending()
-    both = [one.key for one in statements if one.key in shown and (one.does_not_apply or one.key in pending)]
+    both = [
+        statement.key
+        for statement in statements
+        if statement.key in shown and (statement.does_not_apply or statement.key in pending)
+    ]
     assert not both, "these have a test: take the reason out, or the line in pending.toml"
 
 
 def test_marks_name_only_existing_statements(statements: list[Statement], shown: Shown) -> None:
-    known = {one.key for one in statements}
+    known = {statement.key for statement in statements}
     unknown = {key: tests for key, tests in shown.items() if key not in known}
     assert not unknown
     assert not read_pending().keys() - known

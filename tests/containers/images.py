@@ -44,7 +44,7 @@ def built_image(name):
 
 
 def _build(name, tag):
-    for outdated in (one for one in _tags() if one.startswith(f"localhost/sluicemq-{name}:")):
+    for outdated in (tag for tag in _tags() if tag.startswith(f"localhost/sluicemq-{name}:")):
         _buildah("rmi", "--force", outdated)
     if name == "spark":
         bases = f"PYTHON={_python_base(JAVA)}", f"SPARK={_spark_base()}"
@@ -72,7 +72,7 @@ def _python_base(*packages):
                 if Path(file).exists() and Path(f"{root}{file}").exists():
                     shutil.copy(file, f"{root}{file}")
             variables = "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "LANG=C.UTF-8", f"PIP_CERT={_AUTHORITIES}"
-            _buildah("config", *(f"--env={one}" for one in variables), container)
+            _buildah("config", *(f"--env={variable}" for variable in variables), container)
             _buildah("commit", container, tag)
     return tag
 
@@ -91,7 +91,7 @@ def _digest(name):
         DEPLOY / "install.sh",
         DEPLOY / "constraints.txt",
         _ENTRYPOINT,
-        *(wheel.SOURCE / one for one in wheel.DESCRIPTION),
+        *(wheel.SOURCE / file for file in wheel.DESCRIPTION),
     ]
     files += sorted(file for package in wheel.packages() for file in (wheel.SOURCE / package).rglob("*"))
     digest = hashlib.sha256()

@@ -33,7 +33,8 @@ class Kubelet(ExitStack):
         command = [re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], word) for word in command]
         volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
         mounts = [
-            self._mount(pod, one["mountPath"], volumes[one["name"]]) for one in container["volumeMounts"]
+            self._mount(pod, mount["mountPath"], volumes[mount["name"]])
+            for mount in container["volumeMounts"]
         ]
         read_only = container["securityContext"].get("readOnlyRootFilesystem", False)
         specification = Specification(name, image, command, environment, mounts, read_only)

@@ -139,7 +139,7 @@ class Container(Process):
             line.split(":")
             for line in (self.specification.image.root / "etc/passwd").read_text().splitlines()
         )
-        _, _, user, group, _, home, _ = next(one for one in accounts if one[2] == config["User"])
+        _, _, user, group, _, home, _ = next(account for account in accounts if account[2] == config["User"])
         variables = [f"HOME={home}", *config["Env"], *map("=".join, self.specification.environment.items())]
         words = ["setpriv", f"--reuid={user}", f"--regid={group}", "--clear-groups", "--no-new-privs"]
         words += ["--bounding-set=-all", "--inh-caps=-all", "--pdeathsig=keep"]

@@ -64,8 +64,8 @@ def new_executors(cluster, driver, count=2, known=()):
 
 
 def slots_of(executors):
-    variables = (one for spec in executors.values() for one in spec["containers"][0]["env"])
-    return [int(one["value"]) for one in variables if one["name"] == "SPARK_EXECUTOR_CORES"]
+    variables = (variable for spec in executors.values() for variable in spec["containers"][0]["env"])
+    return [int(variable["value"]) for variable in variables if variable["name"] == "SPARK_EXECUTOR_CORES"]
 
 
 def may_evict(cluster, name):
@@ -90,8 +90,8 @@ def check_executor_becomes_ready(kubelet, executors):
 
 def test_every_workload_gets_its_pods(cluster):
     wanted = {
-        one["spec"]["template"]["metadata"]["labels"]["app"]: one["spec"].get("replicas", 1)
-        for one in cluster.get("deployments,statefulsets,jobs")
+        workload["spec"]["template"]["metadata"]["labels"]["app"]: workload["spec"].get("replicas", 1)
+        for workload in cluster.get("deployments,statefulsets,jobs")
     }
     assert wanted.keys() > {"topics", "gateway", "router", "sink", "admin", "coordinator", "edge"}
 
@@ -148,13 +148,15 @@ def test_a_drain_cannot_take_from_both_routers(cluster, kubelet):
     for name in ROUTERS:
         with kubelet.start(name) as driver:
             routers.append(new_executors(cluster, driver) | {name: cluster.get("pod", name)["spec"]})
-    one, other = routers
-    assert {spec["nodeName"] for spec in one.values()}.isdisjoint(spec["nodeName"] for spec in other.values())
+    first, other = routers
+    assert {spec["nodeName"] for spec in first.values()}.isdisjoint(
+        spec["nodeName"] for spec in other.values()
+    )
 
-    for name in one | other:
+    for name in first | other:
         kubelet.report_running(name)
-    wait_for("any one pod may be evicted", lambda: all(may_evict(cluster, name) for name in one | other))
-    executor, *_ = one
+    wait_for("any one pod may be evicted", lambda: all(may_evict(cluster, name) for name in first | other))
+    executor, *_ = first
     kubelet.report_running(executor, ready=False)
     wait_for("the other router is protected", lambda: not any(may_evict(cluster, name) for name in other))
 

@@ -52,13 +52,13 @@ def test_other_filters_get_hashed_names(filter: str) -> None:
 
 
 @given(filters, filters)
-def test_names_are_unique_and_valid_in_kafka(one: str, other: str) -> None:
-    target = share_target(one)
+def test_names_are_unique_and_valid_in_kafka(first: str, other: str) -> None:
+    target = share_target(first)
     assert re.fullmatch(TARGET_PATTERN, target)
     assert len(target) <= MAX_TARGET
-    assert filter_of(target) in (one, None)
-    assert (target == share_target(other)) is (one == other)
-    assert len(KafkaTopics("p" * 100).application_share(one)) <= 249
+    assert filter_of(target) in (first, None)
+    assert (target == share_target(other)) is (first == other)
+    assert len(KafkaTopics("p" * 100).application_share(first)) <= 249
 
 
 def test_an_invalid_target_has_no_filter() -> None:
@@ -70,9 +70,9 @@ def test_an_invalid_target_has_no_filter() -> None:
 def test_consumer_group_names_are_unique(
     group: str, other_group: str, filter: str, other_filter: str
 ) -> None:
-    one = consumer_group("p", group, share_target(filter))
+    group_id = consumer_group("p", group, share_target(filter))
     other = consumer_group("p", other_group, share_target(other_filter))
-    assert (one == other) is ((group, filter) == (other_group, other_filter))
+    assert (group_id == other) is ((group, filter) == (other_group, other_filter))
 
 
 def test_source_numbers_are_unique_and_in_their_range() -> None:

@@ -36,9 +36,9 @@ from tests.contracts.test_session_event import ANSWERS, EVENTS
 from tests.seeds import examples
 
 MODULES = [
-    importlib.import_module(f"{package.__name__}.{one.name}")
+    importlib.import_module(f"{package.__name__}.{module.name}")
     for package in (contracts, formats)
-    for one in pkgutil.iter_modules(package.__path__)
+    for module in pkgutil.iter_modules(package.__path__)
 ]
 DECODERS: dict[str, Callable[..., Any]] = {
     f"{module.__name__.rpartition('.')[2]}.{name}": function
@@ -105,7 +105,7 @@ values = st.recursive(
     max_leaves=8,
 )
 SEEDS = [
-    *(session_event.encode(one) for one in (*EVENTS, *ANSWERS)),
+    *(session_event.encode(event) for event in (*EVENTS, *ANSWERS)),
     session_event.encode_disconnect(session_event.DisconnectWanted("id", "c1")),
     session_record.encode(session_record.SessionRecord("online", "gw1", "b1", "c1", 60, 5, "DEVICE", 7)),
     shared_record.encode_state(shared_record.DispatchState(3, 4)),

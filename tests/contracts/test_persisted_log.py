@@ -107,7 +107,9 @@ def stored(log: list[Record], cuts: list[int]) -> ModelStore:
 
 
 def state(backlogs: Backlogs) -> dict[str, tuple[list[tuple[int, Message]], set[int]]]:
-    return {name: (list(one.pending.items()), one.received_offsets) for name, one in backlogs.items()}
+    return {
+        name: (list(backlog.pending.items()), backlog.received_offsets) for name, backlog in backlogs.items()
+    }
 
 
 CUTS = st.lists(st.integers(0, 40), max_size=5)
@@ -174,7 +176,7 @@ def test_a_replay_is_detected_by_source_offset_and_client() -> None:
         ]
     ):
         fold.take(message(offset, client_id, (0, source), filter))
-    assert {name: list(one.added) for name, one in fold.clients.items()} == {"a": [0, 5], "b": [1]}
+    assert {name: list(changes.added) for name, changes in fold.clients.items()} == {"a": [0, 5], "b": [1]}
     assert fold.repeated == 5
 
 
@@ -196,22 +198,24 @@ def test_each_client_has_each_message_once_however_often_it_is_routed(
     orders = [data.draw(st.permutations("fgh")) for _ in range(2)]
     written = [
         [
-            one
+            message
             for source in range(4)
             for filter in order
-            for one in sent
-            if (one[0], one[2]) == (source, filter)
+            for message in sent
+            if (message[0], message[2]) == (source, filter)
         ]
         for order in orders
     ]
     repeats, given_to = Repeats(), []
     while any(written):
-        source, client_id, filter = data.draw(st.sampled_from([one for one in written if one])).pop(0)
+        source, client_id, filter = data.draw(st.sampled_from([record for record in written if record])).pop(
+            0
+        )
         if not repeats.is_repeat(0, source, client_id, filter):
             given_to.append((source, client_id))
     assert sorted(given_to) == sorted({(source, client_id) for source, client_id, _ in sent})
     for client_id in CLIENTS:
-        assert (mine := [one for one in given_to if one[1] == client_id]) == sorted(mine)
+        assert (mine := [client for client in given_to if client[1] == client_id]) == sorted(mine)
 
 
 def test_gaps_move_the_position_but_never_back() -> None:

@@ -35,7 +35,11 @@ def test_events_round_trip(kind: EventKind, offsets: list[int]) -> None:
 
 
 _SPELLINGS = [b"0", b"7", b" 8\n", b"-0", b"-1", b"01", b"1.0", b"1e2", b"true", b'"\xff"', b"", b"NaN"]
-_EXTREMES = [b"[" * 100_000, b"9" * 5_000, *(b"%d" % one for one in (2**63 - 1, 2**63, 2**64, 2**65 + 1))]
+_EXTREMES = [
+    b"[" * 100_000,
+    b"9" * 5_000,
+    *(b"%d" % offset for offset in (2**63 - 1, 2**63, 2**64, 2**65 + 1)),
+]
 
 
 @given(st.lists(st.sampled_from(_SPELLINGS + _EXTREMES) | st.integers(0).map(b"%d".__mod__), max_size=3))
@@ -46,7 +50,7 @@ def test_offsets_are_read_as_by_the_standard_library(parts):
         offsets = json.loads(value.decode())
     except (ValueError, RecursionError):
         offsets = [None]
-    if all(type(one) is int and 0 <= one < 2**63 for one in offsets):
+    if all(type(offset) is int and 0 <= offset < 2**63 for offset in offsets):
         assert decode(8, b"c", value, headers).offsets == tuple(offsets)
     else:
         with pytest.raises(RecordError):

@@ -38,7 +38,9 @@ def test_invalid_and_unsafe_rules_are_rejected(rule, message):
 
 
 def test_only_the_topics_of_frequent_transactions_may_keep_markers_for_minutes():
-    short = {one.name for one in KafkaTopics().shared() if one.config.get("delete.retention.ms") == "600000"}
+    short = {
+        topic.name for topic in KafkaTopics().shared() if topic.config.get("delete.retention.ms") == "600000"
+    }
     assert short == {"tbmq.msg.shared.state", "tbmq.sys.edges", "tbmq.sys.positions"}
     TopicOverrides.parse("sys.edges:delete.retention.ms=600000;p.msg.shared.state:delete.retention.ms=900000")
     for rule in ("", "sys.*:", "*.sys.edges:", "client.session:", "msg.uplink.sys.edges:"):

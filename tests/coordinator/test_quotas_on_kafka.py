@@ -36,7 +36,7 @@ async def test_every_path_meets_the_quota_and_a_lower_one_loses_nothing(cluster,
     (edge, remote), (site, spooling) = await asyncio.gather(
         start("edge1", role="edge"), start("edge2", role="edge", spool=tmp_path / "spool")
     )
-    peers = [await Peer.connect(one, **PERSISTENT) for one in (address, remote, spooling)]
+    peers = [await Peer.connect(node, **PERSISTENT) for node in (address, remote, spooling)]
     await peers[0].subscribe("a", "b", "c")
     await peers[2].subscribe("online")
     floods = (
@@ -56,14 +56,14 @@ async def test_every_path_meets_the_quota_and_a_lower_one_loses_nothing(cluster,
     (await Peer.connect(address, will=Will("x/will", b"1", 1, True))).client.drop()
 
     def logged(topic, prefix):
-        return [one for one in committed(cluster, topic) if one.topic.startswith(prefix)]
+        return [record for record in committed(cluster, topic) if record.topic.startswith(prefix)]
 
     await eventually(lambda: gateway.counters.retained_not_stored >= 5, "all are counted")
     await eventually(lambda: len(logged(cluster.topics.publishes, "x/")) == 5, "all are published")
     assert len(logged(cluster.topics.publishes, "r/")) == 20
     assert not logged(cluster.topics.retained, "x/")
     await eventually(lambda: not site.spool.has_retained_room, "the spool knows")
-    stored = [one.topic for one in logged(cluster.topics.retained, "r/")]
+    stored = [record.topic for record in logged(cluster.topics.retained, "r/")]
     for peer in peers:
         assert await retain_all(peer, ["new", stored[0]], b"longer") == [FULL, 0]
     await eventually(lambda: not gateway.coordinator.publishing.quota.waiting, "no delayed message waits")
@@ -83,10 +83,15 @@ async def test_every_path_meets_the_quota_and_a_lower_one_loses_nothing(cluster,
     back = await Peer.connect(address, client_id=peers[0].client_id, **PERSISTENT)
     assert back.client.connected.result().properties.maximum_qos == 1
     assert await retain_all(back, ["new", "$delayed/999/t", stored[1]]) == [FULL, FULL, 0]
-    assert await within(back.client.subscribe(*(Subscription(one, 2) for one in "abcd"))) == (1, 1, 1, FULL)
+    assert await within(back.client.subscribe(*(Subscription(letter, 2) for letter in "abcd"))) == (
+        1,
+        1,
+        1,
+        FULL,
+    )
     reader = await Peer.connect(address)
     await reader.subscribe("r/#", qos=1)
-    assert {one.topic for one in await reader.take(20)} == {*stored, "r/new"}
+    assert {message.topic for message in await reader.take(20)} == {*stored, "r/new"}
     await asyncio.gather(back.client.disconnect(), reader.client.disconnect())
 
 
@@ -130,7 +135,7 @@ async def test_a_gateway_under_a_memory_cap_survives_ten_times_its_quotas(cluste
         # Wait for the intake and the scheduler, which start last.
         produce(cluster, ("$delayed/0/started", "1", {"retain": "1"}))
         await eventually(
-            lambda: any(one.topic == "started" for one in committed(cluster, cluster.topics.retained)),
+            lambda: any(record.topic == "started" for record in committed(cluster, cluster.topics.retained)),
             "all has started",
         )
         cap = data_bytes(process.pid) + 6 * count * size
@@ -140,20 +145,22 @@ async def test_a_gateway_under_a_memory_cap_survives_ten_times_its_quotas(cluste
         for first in range(0, 10 * count, 64):
             codes += await retain_all(faulty, [f"r/{number}" for number in range(first, first + 64)], payload)
         assert codes == [0] * count + [FULL] * 9 * count
-        granted = await within(faulty.client.subscribe(*(Subscription(f"s/{one}") for one in range(5_000))))
+        granted = await within(
+            faulty.client.subscribe(*(Subscription(f"s/{number}") for number in range(5_000)))
+        )
         assert granted == (0,) * 500 + (FULL,) * 4_500
 
         assert await other.publish("plain") == 0
         assert await retain_all(other, ["r/0"], b"replaced") + await retain_all(other, ["r/1"], b"") == [0, 0]
         await other.subscribe("r/#", qos=1)
-        found = {one.topic: one.payload for one in await other.take(count - 1)}
+        found = {message.topic: message.payload for message in await other.take(count - 1)}
         assert found.pop("r/0") == b"replaced"
         assert {topic for topic, value in found.items() if value == payload} == {
-            f"r/{one}" for one in range(2, count)
+            f"r/{number}" for number in range(2, count)
         }
         with open_cluster(ClusterSettings(cluster.kafka, cluster.topics.prefix)) as observed:
             names = quotas.RETAINED_BYTES, faulty.client_id
             await eventually(
-                lambda: all(one in str(observed.overview().warnings) for one in names), "status warns"
+                lambda: all(name in str(observed.overview().warnings) for name in names), "status warns"
             )
         await asyncio.gather(faulty.client.disconnect(), other.client.disconnect())

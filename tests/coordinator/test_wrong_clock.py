@@ -36,8 +36,8 @@ def three_brokers(monkeypatch):
     read = BrokerClocks.read
 
     def read_three(self, is_enough):
-        [one], self.count = read(self, is_enough), 3
-        return [Reading(broker, one.earliest_ms, one.latest_ms) for broker in range(3)]
+        [message], self.count = read(self, is_enough), 3
+        return [Reading(broker, message.earliest_ms, message.latest_ms) for broker in range(3)]
 
     monkeypatch.setattr(BrokerClocks, "read", read_three)
 
@@ -67,7 +67,7 @@ async def test_sessions_and_messages_keep_their_time(cluster, start, shift, firs
         """The kinds of data of each name that have a tombstone."""
         found = set()
         for topic in (topics.sessions, topics.retained, topics.delayed):
-            keys = b" ".join(one.key() for one in records_of(cluster, topic) if one.value() is None)
+            keys = b" ".join(record.key() for record in records_of(cluster, topic) if record.value() is None)
             found |= {(topic, name) for name in (b"short", b"long") if name in keys}
         return found
 

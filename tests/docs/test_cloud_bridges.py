@@ -84,7 +84,7 @@ class Service(StandIn):
     def _subscribe(self, packet):
         return self._check(
             filters=len(packet.subscriptions) <= self.limits.filters_per_packet,
-            subscriptions=len(self.filters | {one.filter for one in packet.subscriptions})
+            subscriptions=len(self.filters | {subscription.filter for subscription in packet.subscriptions})
             <= self.limits.subscriptions,
             subscribes=self._count("subscribes") <= self.limits.subscribes_per_second,
         )
@@ -109,7 +109,9 @@ async def test_the_bridge_stays_within_the_limits(tmp_path, local, ours, block, 
         async with integrating(tmp_path, local, text) as stats:
             protocols.add(service.connection.transport.get_extra_info("ssl_object").selected_alpn_protocol())
             service.add("plant7/config/limit", b"9")
-            assert [(one.topic, one.payload) for one in await ours.take()] == [("config/limit", b"9")]
+            assert [(message.topic, message.payload) for message in await ours.take()] == [
+                ("config/limit", b"9")
+            ]
             await ours.publish("site/large", bytes(600_000))
             await ours.publish("site/a/b/c/d/e/f/g", "too deep")
             await asyncio.gather(
@@ -117,6 +119,6 @@ async def test_the_bridge_stays_within_the_limits(tmp_path, local, ours, block, 
             )
             await eventually(lambda: stats.dead_letters == 2 and stats.forwarded >= 251, "all messages", 60)
         service.disconnect()
-    arrived = [int(one.payload) for one in service.received if one.topic == "plant7/site/oslo"]
+    arrived = [int(message.payload) for message in service.received if message.topic == "plant7/site/oslo"]
     assert list(dict.fromkeys(arrived)) == list(range(250))
     assert (set(service.exceeded), len(service.filters), protocols) == ({"topic"}, 50, {limits.alpn})

@@ -55,10 +55,12 @@ def wait_in_sync():
     def is_in_sync():
         try:
             cluster = admin.list_topics(timeout=5)
-            partitions = [one for topic in cluster.topics.values() for one in topic.partitions.values()]
-            if len(cluster.brokers) < 3 or any(len(one.isrs) < 3 for one in partitions):
+            partitions = [
+                partition for topic in cluster.topics.values() for partition in topic.partitions.values()
+            ]
+            if len(cluster.brokers) < 3 or any(len(partition.isrs) < 3 for partition in partitions):
                 return False
-            if all(one.leader == one.replicas[0] for one in partitions):
+            if all(partition.leader == partition.replicas[0] for partition in partitions):
                 return True
             # confluent-kafka's own elect_leaders raises SystemError.
             with new_python_admin(KafkaConnection.load(SERVERS, None), 10) as electing:

@@ -49,7 +49,7 @@ def create():
         f"--net={namespace(CLIENTS)}",
         "sysctl",
         "--ignore",
-        *(f"net.ipv4.tcp_{one}" for one in _CLIENT_TCP),
+        *(f"net.ipv4.tcp_{setting}" for setting in _CLIENT_TCP),
     )
 
 
@@ -63,14 +63,14 @@ def set_address(name, address):
     """Replace a host's address. Its open connections are told nothing."""
     _ip(name, "address flush dev eth0")
     # Without permanent neighbours, a failed ARP request would tell a sender that its peer is gone.
-    neighbours = (f"neighbour replace {ADDRESSES[one]} lladdr {_mac(one)} dev eth0" for one in _NAMES)
+    neighbours = (f"neighbour replace {ADDRESSES[name]} lladdr {_mac(name)} dev eth0" for name in _NAMES)
     _ip(name, f"address add {address}/24 dev eth0", *neighbours)
 
 
 def add_client_addresses(count):
     """Give the clients further source addresses, and return them."""
     addresses = [f"10.78.0.{100 + number}" for number in range(count)]
-    _ip(CLIENTS, *(f"address replace {one}/24 dev eth0" for one in addresses))
+    _ip(CLIENTS, *(f"address replace {address}/24 dev eth0" for address in addresses))
     return addresses
 
 

@@ -25,7 +25,9 @@ def dashboard_queries():
     panels = json.loads((SOURCE / "deploy/grafana/sluicemq.json").read_text())["panels"]
     panels += [inner for row in panels for inner in row.get("panels", ())]
     expressions = (target["expr"] for panel in panels for target in panel.get("targets", ()))
-    return [one.replace("$__rate_interval", "1m").replace("$instance", ".*") for one in expressions]
+    return [
+        expression.replace("$__rate_interval", "1m").replace("$instance", ".*") for expression in expressions
+    ]
 
 
 @contextmanager

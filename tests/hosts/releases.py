@@ -63,7 +63,7 @@ def _is_installed(wheel):
         [name] = (name for name in archive.namelist() if name.endswith(".dist-info/RECORD"))
         hashes = re.findall(r"sha256=[\w-]+", archive.read(name).decode())
     installed = "".join(file.read_text() for file in (OPT / CURRENT).glob(f"lib/*/site-packages/{name}"))
-    return all(one in installed for one in hashes)
+    return all(digest in installed for digest in hashes)
 
 
 def _deployment_files(source):

@@ -39,17 +39,18 @@ def overview():
 
 def integrations_forward():
     found = overview()["integrations"]
-    workers = {one["name"]: {one["worker"], *one["standbys"]} for one in found}
+    workers = {series["name"]: {series["worker"], *series["standbys"]} for series in found}
     assert workers == {"copied": {"services"}, "posted": {"h1", "h2"}}, found
     assert all(
-        one["state"] == "running" and one["forwarded"] and one["backlog"] is not None for one in found
+        series["state"] == "running" and series["forwarded"] and series["backlog"] is not None
+        for series in found
     ), found
     return query("sluicemq_admin_integration_workers == 2")
 
 
 def dashboard_is_filled():
     queries = dashboard_queries()
-    empty = [one for one in queries if not query(one)]
+    empty = [expression for expression in queries if not query(expression)]
     assert not empty, "\n".join(empty)
     return queries
 
@@ -59,13 +60,13 @@ def watch_start(router):
     seen, since_ms = [], time.time() * 1000
 
     def has_started():
-        own = (one for one in overview()["routers"] if one["router_id"] == router.host.name)
-        seen.extend(one for one in own if one["started_at_ms"] > since_ms)
+        own = (listed for listed in overview()["routers"] if listed["router_id"] == router.host.name)
+        seen.extend(series for series in own if series["started_at_ms"] > since_ms)
         return seen and seen[-1]["state"] != "starting"
 
     router.systemctl("restart")
     wait_for(f"{router} to start", has_started, 300, interval=15)
-    assert [one for one in seen if one["failing"]] == []
+    assert [series for series in seen if series["failing"]] == []
 
 
 def test_every_unit_works_and_fills_the_dashboard(results):

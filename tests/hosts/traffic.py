@@ -56,8 +56,13 @@ class Traffic:
         def is_flowing():
             for client in self._workload.clients:
                 if topics := getattr(client.plan, "topics", ()):
-                    sent = (one for topic, _ in topics for one in published[topic] if one.sent_at > since)
-                    assert any(one.delivered_at < NEVER for one in sent), f"none of {client.name}"
+                    sent = (
+                        message
+                        for topic, _ in topics
+                        for message in published[topic]
+                        if message.sent_at > since
+                    )
+                    assert any(message.delivered_at < NEVER for message in sent), f"none of {client.name}"
             return True
 
         wait_for("new messages", is_flowing, seconds)
@@ -65,7 +70,7 @@ class Traffic:
 
     def disconnected(self):
         """The clients that have lost or left a connection."""
-        return [one.name for one in self._workload.clients if one.visits[0].ended_at < NEVER]
+        return [client.name for client in self._workload.clients if client.visits[0].ended_at < NEVER]
 
     async def _scenario(self):
         self.has_begun.set()

@@ -48,7 +48,7 @@ def test_sqlite_online_backup_and_restore(tmp_path: Path, open_it: Callable[[str
         Path(f"{file}{name}").unlink(missing_ok=True)
     shutil.copy(copy, file)
     restored = open_it(f"sqlite:///{file}")
-    names = {one.name for one in StoredCredentials(restored).list()}
+    names = {credentials.name for credentials in StoredCredentials(restored).list()}
     assert {f"c{number}" for number in range(COPIED)} <= names, "c0 too, which was removed after the copy"
     assert restored.revisions()[Group.CREDENTIALS] == len(names), "revision and credentials are of one moment"
     assert file.stat().st_mode & 0o077 == 0
@@ -68,5 +68,7 @@ def test_postgresql_dump_and_restore(server: StoreServer, open_it: Callable[[str
         [str(programs / "pg_restore"), f"--dbname={after}"], input=dump, check=True, capture_output=True
     )
     restored = open_it(after)
-    assert {one.name for one in StoredCredentials(restored).list()} == {f"c{n}" for n in range(COPIED)}
+    assert {credentials.name for credentials in StoredCredentials(restored).list()} == {
+        f"c{n}" for n in range(COPIED)
+    }
     assert restored.revisions() == database.revisions()

@@ -120,9 +120,9 @@ def test_nested_and_expired_ranges_agree_with_a_scan(kind, bits):
         return kind(((1 << bits - 3) + rng.getrandbits(14), bits - host_bits), strict=False)
 
     ends = {network(rng.randrange(8)): rng.choice([None, 1, 2]) for _ in range(600)}
-    blocks = BlockList(Block(ADDRESS, str(one), expires_at_ms=end).checked() for one, end in ends.items())
+    blocks = BlockList(Block(ADDRESS, str(block), expires_at_ms=end).checked() for block, end in ends.items())
     addresses = [network(0).network_address for _ in range(300)]
-    expected = [any(address in one and end != 1 for one, end in ends.items()) for address in addresses]
+    expected = [any(address in block and end != 1 for block, end in ends.items()) for address in addresses]
     assert [blocks.find("c", None, str(address), 1) is not None for address in addresses] == expected
     assert set(expected) == {True, False}
 

@@ -43,19 +43,19 @@ async def test_without_providers_every_client_is_an_unrestricted_device() -> Non
 
 
 async def test_the_first_success_wins() -> None:
-    one, two, three = (
+    first, two, three = (
         Scripted("one", Skipped("no")),
         Scripted("two", SUCCESS),
         Scripted("three", Failure("no")),
     )
-    assert await Chain([one, two, three]).authenticate(ATTEMPT) == SUCCESS
-    assert [each.asked for each in (one, two, three)] == [1, 1, 0]
+    assert await Chain([first, two, three]).authenticate(ATTEMPT) == SUCCESS
+    assert [each.asked for each in (first, two, three)] == [1, 1, 0]
 
 
 @pytest.mark.parametrize("is_temporary", [False, True])
 async def test_a_failure_ends_the_chain(is_temporary: bool) -> None:
-    one, two = Scripted("one", Failure("wrong", is_temporary)), Scripted("two", SUCCESS)
-    assert await Chain([one, two]).authenticate(ATTEMPT) == Failure("one: wrong", is_temporary)
+    first, two = Scripted("one", Failure("wrong", is_temporary)), Scripted("two", SUCCESS)
+    assert await Chain([first, two]).authenticate(ATTEMPT) == Failure("one: wrong", is_temporary)
     assert two.asked == 0
 
 
@@ -66,8 +66,8 @@ async def test_a_client_skipped_by_all_providers_is_rejected() -> None:
 
 
 async def test_a_provider_exception_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
-    one, two = Scripted("one", RuntimeError("a bug")), Scripted("two", SUCCESS)
-    answer = await Chain([one, two]).authenticate(ATTEMPT)
+    first, two = Scripted("one", RuntimeError("a bug")), Scripted("two", SUCCESS)
+    answer = await Chain([first, two]).authenticate(ATTEMPT)
     assert answer == Failure("one: internal error", is_temporary=True)
     assert two.asked == 0
     assert "a bug" in caplog.text

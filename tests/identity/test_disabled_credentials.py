@@ -36,8 +36,8 @@ ANN = BasicCredentials(
     name="ann", client_id="c", username="ann", password_hash=hash_password(b"pw"), rules=Rules(("ä",), ())
 )
 DISABLED = [
-    replace(one, is_enabled=False, limits=Limits(2, "10:1,300:60", 5))
-    for one in (
+    replace(credentials, is_enabled=False, limits=Limits(2, "10:1,300:60", 5))
+    for credentials in (
         ANN,
         BasicCredentials(name=ANONYMOUS),
         X509Credentials(name="device", common_name="device"),
@@ -54,7 +54,7 @@ def stored(database):
 
 
 def content(database):
-    return [replace(one, id=None, revision=0) for one in StoredCredentials(database).list()]
+    return [replace(credentials, id=None, revision=0) for credentials in StoredCredentials(database).list()]
 
 
 def as_in_revision_4(row):
@@ -79,12 +79,12 @@ async def test_no_provider_passes_a_disabled_client_on(stored, tmp_path):
             getattr(scram, "success", scram),
         ]
 
-    for one, answer in zip(DISABLED, await answers(), strict=True):
+    for credentials, answer in zip(DISABLED, await answers(), strict=True):
         assert isinstance(answer, Failure)
-        assert f"{one.name!r} are disabled" in answer.reason
-        stored.set_enabled(one.name, True)
-    assert [(one.rules, one.limits) for one in await answers()] == [
-        (one.rules, one.limits) for one in DISABLED
+        assert f"{credentials.name!r} are disabled" in answer.reason
+        stored.set_enabled(credentials.name, True)
+    assert [(answer.rules, answer.limits) for answer in await answers()] == [
+        (credentials.rules, credentials.limits) for credentials in DISABLED
     ]
 
 

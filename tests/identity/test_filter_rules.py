@@ -20,7 +20,7 @@ def test_covering_and_overlapping_agree_with_sets_of_topics():
     topics = [topic for topic in paths(["a", "b", "$s", ""], 4) if topic]
     stems = paths(["a", "$s", "+", ""], 2)
     filters = {"#", *stems, *(f"{stem}/#" for stem in stems)} - {""}
-    matched = {one: {topic for topic in topics if matches(one, topic)} for one in filters}
+    matched = {filter: {topic for topic in topics if matches(filter, topic)} for filter in filters}
     for first, second in product(filters, repeat=2):
         assert covers(first, second) == (matched[first] >= matched[second]), (first, second)
         assert overlaps(first, second) == bool(matched[first] & matched[second]), (first, second)

@@ -53,14 +53,14 @@ def test_similar_names_are_distinct(both: Database, credentials: StoredCredentia
         credentials.add(BasicCredentials(name=name, client_id=name))
     for name in names:
         assert credentials.get(name).client_id == name
-        assert [one.name for one in credentials.basic(name, None)[1]] == [name]
+        assert [found.name for found in credentials.basic(name, None)[1]] == [name]
     users = Users(both)
     users.add("ann", "password")
     assert users.authenticate("ANN", "password") is users.authenticate("ann ", "password") is None
 
 
 class TestCredentials:
-    @pytest.mark.parametrize("given", ALL_KINDS, ids=lambda one: one.name)
+    @pytest.mark.parametrize("given", ALL_KINDS, ids=lambda kind: kind.name)
     def test_each_kind_round_trips(self, credentials: StoredCredentials, given: Credentials) -> None:
         stored = credentials.add(given)
         assert replace(stored, id=None, revision=0) == given
@@ -82,7 +82,7 @@ class TestCredentials:
         credentials.add(ScramCredentials(name="scram", username="u", verifiers=VERIFIERS))
 
         def found(client_id: str, username: str | None) -> list[str]:
-            return [one.name for one in credentials.basic(client_id, username)[1]]
+            return [found.name for found in credentials.basic(client_id, username)[1]]
 
         assert found("c", "u") == ["both", "c", "u"]
         assert found("c", None) == ["c"]
@@ -93,10 +93,10 @@ class TestCredentials:
         assert found("", None) == []
 
     def test_x509_and_scram(self, credentials: StoredCredentials) -> None:
-        for one in ALL_KINDS:
-            credentials.add(one)
+        for kind in ALL_KINDS:
+            credentials.add(kind)
         credentials.add(X509Credentials(name="another", common_name="dev.*"))
-        assert [one.name for one in credentials.x509()] == ["another", "exact", "pattern"]
+        assert [found.name for found in credentials.x509()] == ["another", "exact", "pattern"]
         found = credentials.scram("u")
         assert found is not None
         assert found.verifiers == VERIFIERS
@@ -149,13 +149,13 @@ class TestCredentials:
                 [X509Credentials(name="y", common_name="y"), BasicCredentials(name="z", client_id="z")]
             )
         assert credentials.revision() == revision
-        assert [one.name for one in credentials.list()] == ["x"]
+        assert [found.name for found in credentials.list()] == ["x"]
         assert credentials.get("x").rules == Rules()
 
     def test_put_keeps_a_password(self, credentials: StoredCredentials) -> None:
-        one = BasicCredentials(name="a", client_id="c", password_hash=HASH)
-        assert credentials.put([one]) == (1, 0)
-        assert credentials.put([replace(one, client_id="d", password_hash=None)]) == (0, 1)
+        basic = BasicCredentials(name="a", client_id="c", password_hash=HASH)
+        assert credentials.put([basic]) == (1, 0)
+        assert credentials.put([replace(basic, client_id="d", password_hash=None)]) == (0, 1)
         stored = credentials.get("a")
         assert isinstance(stored, BasicCredentials)
         assert (stored.client_id, stored.password_hash) == ("d", HASH)
@@ -186,7 +186,7 @@ class TestCredentials:
         for thread in threads:
             thread.join()
         assert not errors
-        assert sorted(one.revision for one in credentials.list()) == list(range(1, 21))
+        assert sorted(found.revision for found in credentials.list()) == list(range(1, 21))
         assert both.revisions()[Group.CREDENTIALS] == 20
 
     def test_a_long_client_id(self, credentials: StoredCredentials) -> None:
@@ -294,15 +294,15 @@ class TestLogins:
         logins.open("bob", 60, "script")
         with pytest.raises(EntryExistsError):
             logins.open("ann", 60, "script")
-        assert [(one.user, one.name) for one in logins.list_tokens()] == [
+        assert [(token.user, token.name) for token in logins.list_tokens()] == [
             ("ann", "script"),
             ("bob", "script"),
         ]
-        assert [one.user for one in logins.list_tokens("bob")] == ["bob"]
+        assert [token.user for token in logins.list_tokens("bob")] == ["bob"]
         logins.remove_token("ann", "script")
         with pytest.raises(EntryNotFoundError):
             logins.remove_token("ann", "script")
-        assert [one.user for one in logins.list_tokens()] == ["bob"]
+        assert [token.user for token in logins.list_tokens()] == ["bob"]
 
 
 class TestSharedSubscriptions:
@@ -364,7 +364,7 @@ class TestUnauthorized:
         listed = UnauthorizedClients(both, limit=5, ttl_seconds=60)
         for number in range(20):
             listed.record([Unauthorized(f"{number}", "a", None, "r", int(clock.now * 1000) + number)])
-        assert [one.client_id for one in listed.list()] == ["19", "18", "17", "16", "15"]
+        assert [block.client_id for block in listed.list()] == ["19", "18", "17", "16", "15"]
         clock.now += 61
         assert listed.list() == []
         listed.record([Unauthorized("new", "a", None, "r", int(clock.now * 1000))])
@@ -397,4 +397,4 @@ class TestUnauthorized:
         for thread in threads:
             thread.join()
         assert not errors
-        assert [one.attempts for one in listed.list()] == [15] * 5
+        assert [block.attempts for block in listed.list()] == [15] * 5

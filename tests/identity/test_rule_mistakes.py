@@ -54,7 +54,7 @@ def test_a_foreign_placeholder_is_rejected_with_the_right_spelling(repository, m
     ):
         with pytest.raises(InvalidError, match=rf"write \$\{{{right}\}}"):
             store()
-    assert [one.rules for one in repository.list()] == [NO_RULES]
+    assert [credentials.rules for credentials in repository.list()] == [NO_RULES]
 
 
 @pytest.mark.integration

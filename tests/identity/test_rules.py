@@ -71,10 +71,10 @@ def test_clients_share_the_cache_budget(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 def test_the_cache_is_per_client() -> None:
-    one, other = permissions("a/.*"), permissions("b/.*")
+    first, other = permissions("a/.*"), permissions("b/.*")
     for _ in range(2):
         for number in range(100):
-            assert one.publish(f"a/{number}") == "a/.*"
+            assert first.publish(f"a/{number}") == "a/.*"
             assert other.publish(f"a/{number}") is None
             assert other.publish(f"b/{number}") == "b/.*"
 

@@ -120,8 +120,8 @@ async def test_secrets_come_from_the_environment_or_a_file(given: pytest.MonkeyP
     file.write_text(f"{SECRET}\n")
     token = signed(SECRET, exp=int(time.time()) + 60).encode()
     for name, value in (("JWT_SECRET", SECRET), ("JWT_SECRET_FILE", str(file))):
-        with given.context() as one:
-            configure(one, PROVIDERS="jwt", **{name: value})
+        with given.context() as patch:
+            configure(patch, PROVIDERS="jwt", **{name: value})
             settings = load_settings()
             assert SECRET not in repr(settings)
             answer = await settings.chain().authenticate(ConnectAttempt("c1", None, token))

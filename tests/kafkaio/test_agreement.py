@@ -128,9 +128,10 @@ def test_of_nodes_that_start_at_once_only_those_with_one_store_join(cluster):
     agreements = [Agreement(cluster.log()) for _ in stores]  # all have seen no record
     with ThreadPoolExecutor(len(stores)) as pool:
         joins = [
-            pool.submit(one.join, "gw", {}, store) for one, store in zip(agreements, stores, strict=True)
+            pool.submit(agreement.join, "gw", {}, store)
+            for agreement, store in zip(agreements, stores, strict=True)
         ]
-    joined = [one.result() for one in joins if not isinstance(one.exception(), SettingsConflictError)]
+    joined = [join.result() for join in joins if not isinstance(join.exception(), SettingsConflictError)]
     assert joined == [cluster.log().settings.get(STORE).value] * 2
 
 

@@ -61,9 +61,9 @@ async def test_the_records_of_one_loop_iteration_share_a_request(brokers, monkey
             time.sleep(0.01)  # noqa: ASYNC251 - time enough to send it alone
         assert appender.flush(60) == 0
     await eventually(
-        lambda: appender._producer.poll(0) >= 0 and sum(one["sum"] for one in batches) == 5, "statistics"
+        lambda: appender._producer.poll(0) >= 0 and sum(batch["sum"] for batch in batches) == 5, "statistics"
     )
-    assert sum(one["cnt"] for one in batches) == 2
+    assert sum(batch["cnt"] for batch in batches) == 2
     appender.close(0)
 
 

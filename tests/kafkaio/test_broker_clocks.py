@@ -19,6 +19,6 @@ def test_each_leader_counts_once_unless_it_is_down_or_its_clock_is_unset(monkeyp
         clocks = BrokerClocks(cluster.bootstrap, "clock")
         assert clocks.read(lambda _: False) == []
         monkeypatch.setattr(broker_clocks, "_UNSET_MS", 0)
-        assert sorted(one.broker for one in clocks.read(lambda _: False)) == [1, 2, 3]
+        assert sorted(reading.broker for reading in clocks.read(lambda _: False)) == [1, 2, 3]
         cluster.kill(2)
-        assert sorted(one.broker for one in clocks.read(lambda some: len(some) == 2)) == [1, 3]
+        assert sorted(reading.broker for reading in clocks.read(lambda some: len(some) == 2)) == [1, 3]

@@ -126,11 +126,11 @@ def test_unreachable_kafka_logs_one_line_and_prints_nothing(
         told = [Consumer(away | LOGGED | {"logger": heard}) for _ in range(2)]
         quiet = Producer(QUIET | {"bootstrap.servers": address})
         while heard.count < 4:  # pytest's timeout ends it
-            for one in told:
-                one.poll(0.05)
+            for line in told:
+                line.poll(0.05)
             quiet.poll(0.05)
-        for one in told:
-            one.close()
+        for line in told:
+            line.close()
     assert lines() == [f"Kafka at {address} cannot be used: Connection refused; retrying"]
     assert "|rdkafka#" not in capfd.readouterr().err
 
@@ -161,4 +161,4 @@ def test_fatal_errors_are_logged_and_fencing_is_routine(api_key, code, level, ca
         with pytest.raises(KafkaException), transaction(producer, cluster.bootstrap) as opened:
             opened.produce("t", b"value", b"key")
     assert "|rdkafka#" not in capfd.readouterr().err
-    assert {one.levelno for one in caplog.records if "Fatal" in one.getMessage()} == {level}
+    assert {record.levelno for record in caplog.records if "Fatal" in record.getMessage()} == {level}

@@ -32,7 +32,7 @@ def test_the_limit_reaches_spark(tmp_path, value, writers, readers):
 @pytest.mark.integration
 async def test_an_idle_connection_is_closed_and_the_next_transaction_works(kafka, tmp_path, unique):
     def sockets():
-        return {one.laddr for one in psutil.Process().net_connections()}
+        return {connection.laddr for connection in psutil.Process().net_connections()}
 
     create_topics(kafka.bootstrap, [KafkaTopic(topic := unique("idle"), 1)], 1)
     before = sockets()

@@ -134,7 +134,9 @@ def test_a_reader_that_has_lost_every_broker_continues_on_a_new_consumer(brokers
         return new_consumer(next(addresses, kafka), *arguments, **options)
 
     monkeypatch.setattr("kafkaio.reader.new_consumer", consumer)
-    reader = LogReader(brokers.bootstrap, "t", lambda batch: [seen.put(one.value()) for one in batch.records])
+    reader = LogReader(
+        brokers.bootstrap, "t", lambda batch: [seen.put(record.value()) for record in batch.records]
+    )
     reader.change(Change.ADD, TopicPartition("t", 1, 0))
     reader.change(Change.PAUSE, TopicPartition("t", 1))
     with relay:
@@ -153,13 +155,16 @@ def test_a_reader_that_has_lost_every_broker_continues_on_a_new_consumer(brokers
 def test_a_partition_that_is_never_fetched_is_read_by_a_new_consumer_without_repeats(brokers, monkeypatch):
     class Ignoring(Consumer):
         def incremental_assign(self, partitions):
-            super().incremental_assign([one for one in partitions if one.partition == 0])
+            super().incremental_assign([partition for partition in partitions if partition.partition == 0])
 
     monkeypatch.setattr("kafkaio.reader._FIRST_FETCH", 0.3)
     brokers.write("t", [(b"a", b"late")], 1)
     seen = queue.SimpleQueue()
     reader = LogReader(
-        brokers.bootstrap, "t", lambda batch: [seen.put(one.value()) for one in batch.records], with_ends=True
+        brokers.bootstrap,
+        "t",
+        lambda batch: [seen.put(record.value()) for record in batch.records],
+        with_ends=True,
     )
     with monkeypatch.context() as patch:
         patch.setattr("kafkaio.clients.Consumer", Ignoring)

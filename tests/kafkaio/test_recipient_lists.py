@@ -19,9 +19,9 @@ def test_each_client_is_in_one_bounded_list_of_its_partition(count, length, part
     clients = [f"é{number}".ljust(length) for number in range(count)]
     lists = RecipientLists(partitions, Sharing)
     targets = list(lists.targets(clients))
-    assert sorted(one for target in targets for one in clients_of(target)) == sorted(clients)
+    assert sorted(client_id for target in targets for client_id in clients_of(target)) == sorted(clients)
     for target in targets:
-        assert len({partition_of(one.encode(), partitions) for one in (target, *clients_of(target))}) == 1
+        assert len({partition_of(name.encode(), partitions) for name in (target, *clients_of(target))}) == 1
         assert len(clients_of(target)) <= 1_000
         assert len(target.encode()) < 33_000
     assert list(lists.targets(clients[::-1])) == targets
@@ -34,7 +34,7 @@ def test_the_records_of_format_2():
     assert list(lists.targets(["b", "a"])) == ["\0a\0b\x000"]
     records = [Acknowledgement(key, value, ()) for key, value in ((b"a", b"[1,2]"), (b"b", b"[2]"))]
     assert list(lists.merge(records)) == [((b"\0a\0b\x000", b"[[1,2],[2]]", ()), [0, 1])]
-    assert [one for one, _ in NO_LISTS.merge(records)] == records
+    assert [merged for merged, _ in NO_LISTS.merge(records)] == records
 
 
 def test_merging_keeps_each_clients_acknowledgements_in_order():
@@ -50,7 +50,7 @@ def test_merging_keeps_each_clients_acknowledgements_in_order():
         events += (found := decode_all(0, *record))
         assert list(found) == [decode(0, *records[at]) for at in indexes]
         assert {partition_of(records[at].key, 3) for at in indexes} == {partition_of(record.key, 3)}
-    assert sorted(events, key=by_client) == sorted((decode(0, *one) for one in records), key=by_client)
+    assert sorted(events, key=by_client) == sorted((decode(0, *record) for record in records), key=by_client)
     assert len(merged) < 100
 
 

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.integration
 def names(kafka, unique):
     names = KafkaTopics(unique("roles"))
     counts = {names.publishes: 1, names.session_requests: 2, names.persisted: 3}
-    create_topics(kafka.bootstrap, [KafkaTopic(*one) for one in counts.items()], 1)
+    create_topics(kafka.bootstrap, [KafkaTopic(*entry) for entry in counts.items()], 1)
     return names
 
 

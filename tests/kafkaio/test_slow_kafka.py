@@ -71,7 +71,7 @@ def test_queries_and_reads_share_their_clients(brokers, monkeypatch):
     for committed in (True, False) * 3:
         end = Offsets(brokers.bootstrap, committed=committed).end("t")
         assert len(RangeReader(brokers.bootstrap).latest("t", 0, 0, end)) == 2
-    assert [one.call_count for one in made] == [1, 1]
+    assert [client.call_count for client in made] == [1, 1]
 
 
 def test_a_consumer_that_nobody_borrows_is_closed(brokers, monkeypatch):

@@ -40,7 +40,11 @@ def broker(kafka, unique):
     topics = KafkaTopics(unique("t"))
     found = Broker(kafka.bootstrap, topics)
     found.create(
-        *(one for one in topics.shared(publish_partitions=2) if one.name in (topics.publishes, topics.inbox))
+        *(
+            topic
+            for topic in topics.shared(publish_partitions=2)
+            if topic.name in (topics.publishes, topics.inbox)
+        )
     )
     return found
 

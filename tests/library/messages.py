@@ -21,7 +21,7 @@ _RECORDS = (
 
 def records(spark, *fields):
     """Records of the log, with rising offsets, from the fields that matter."""
-    rows = [tuple((_RECORD | {"offset": offset} | one).values()) for offset, one in enumerate(fields)]
+    rows = [tuple((_RECORD | {"offset": offset} | given).values()) for offset, given in enumerate(fields)]
     return spark.createDataFrame(rows, _RECORDS)
 
 
@@ -35,8 +35,11 @@ def inbox(broker):
     """The inbox's messages, in order for each topic."""
     name = broker.topics.inbox
     partitions = broker.admin.list_topics(name).topics[name].partitions
-    found = [one for number in partitions for one in broker.records_so_far(name, number)]
-    return sorted((decode(one.key, one.value, one.headers) for one in found), key=lambda one: one.topic)
+    found = [record for number in partitions for record in broker.records_so_far(name, number)]
+    return sorted(
+        (decode(record.key, record.value, record.headers) for record in found),
+        key=lambda message: message.topic,
+    )
 
 
 def drain(stream, folder):

@@ -34,4 +34,6 @@ def test_words_among_many_variable_levels_are_data():
     ]
     assert list(find_patterns(topics)) == ["/hfp/v2/journey/vp/bus" + "/+" * 11]
     kinds = ["shellies/+/relay/0", "shellies/+/input/1", "site/+/+/+/state", "site/+/+/+/alarm"]
-    assert set(find_patterns(kind.replace("+", one) for kind in kinds for one in ("a1", "b2"))) == set(kinds)
+    assert set(find_patterns(kind.replace("+", name) for kind in kinds for name in ("a1", "b2"))) == set(
+        kinds
+    )

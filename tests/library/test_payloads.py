@@ -36,8 +36,8 @@ def any_size(request, monkeypatch):
 
 def read(spark, payloads, schema, *columns, **options):
     """The given columns by payload. Each is also read with a zero byte, with which it is not plain."""
-    values = [one if isinstance(one, bytes) else one.encode() for one in payloads]
-    given = records(spark, *({"value": one and one + end} for one in values for end in (b"", b"\0")))
+    values = [payload if isinstance(payload, bytes) else payload.encode() for payload in payloads]
+    given = records(spark, *({"value": value and value + end} for value in values for end in (b"", b"\0")))
     rows = select_messages(given.coalesce(1), "#", schema, **options).selectExpr("offset", *columns).collect()
     found = [tuple(row[1:]) for row in sorted(rows)]
     for payload, plain, rewritten in zip(payloads, found[::2], found[1::2], strict=True):
@@ -49,7 +49,7 @@ def as_json(value):
     """A row or parsed JSON, with times as ISO text and without null fields."""
     if isinstance(value, Row | dict):
         fields = value if isinstance(value, dict) else value.asDict()
-        return {name: as_json(one) for name, one in fields.items() if one is not None}
+        return {name: as_json(field) for name, field in fields.items() if field is not None}
     if isinstance(value, datetime):
         return value.astimezone(UTC).isoformat()
     return list(map(as_json, value)) if isinstance(value, list) else value
@@ -188,11 +188,16 @@ def test_a_number_that_is_read_as_a_string_keeps_its_text(spark):
         "0.1234567890123456789",
         "1" * 30,
     ]
-    payloads = {f'{{"v":{one},"n":{one},"in":{{"v":[{one}]}},"m":{{"k":{one}}}}}': one for one in numbers}
+    payloads = {
+        f'{{"v":{number},"n":{number},"in":{{"v":[{number}]}},"m":{{"k":{number}}}}}': number
+        for number in numbers
+    }
     schema = "v string, n double, `in` struct<v array<string>>, m map<string,string>"
     assert read(
         spark, payloads, schema, "data.v", "data.n", "data.`in`.v[0]", "data.m.k", "size(errors)"
-    ) == {payload: (one, float(one), one, one, 0) for payload, one in payloads.items()}
+    ) == {
+        payload: (expected, float(expected), expected, expected, 0) for payload, expected in payloads.items()
+    }
     nested = '{"v":1.50,"json":{"a":1.50,"b":"1.50"}}'
     assert read(spark, [nested], "v string, json string", "data.json") == {nested: ('{"a":1.50,"b":"1.50"}',)}
 
@@ -318,12 +323,12 @@ def test_a_damaged_payload_is_flagged_or_read_as_python_reads_it(spark):
 @pytest.mark.long
 def test_wide_and_nested_messages_are_plain_and_read_whole(spark):
     payloads = [make(number, CAME_AT)[1] for make in (lorawan_uplink, opc_ua_message) for number in range(6)]
-    given = records(spark, *({"value": one} for one in [*payloads, b'{"FCNT":2}', b'{"fCnt":-1}']))
+    given = records(spark, *({"value": payload} for payload in [*payloads, b'{"FCNT":2}', b'{"fCnt":-1}']))
     typed = select_messages(given.coalesce(1), "#", schema_of(payloads, AT))
     rows = typed.where("size(errors) = 0 AND NOT malformed AND (data.fCnt >= 0 OR data.fCnt IS NULL)")
     is_plain = F.col("payload").cast("string").rlike(plain_pattern(typed.schema["data"].dataType))
     found = [(as_json(data), plain) for data, plain in rows.select("data", is_plain).collect()]
-    assert found == [*((json.loads(one), True) for one in payloads), ({"fCnt": 2}, False)]
+    assert found == [*((json.loads(payload), True) for payload in payloads), ({"fCnt": 2}, False)]
 
 
 @pytest.mark.long

@@ -30,20 +30,20 @@ def test_changes_are_typed_in_a_batch_and_a_stream(spark, broker, cluster, tmp_p
     stream = mqtt.read_presence_stream(spark, start="earliest", **cluster)
     for rows in (mqtt.read_presence(spark, **cluster).collect(), drain(stream, tmp_path)):
         found = [row.asDict() for row in sorted(rows, key=lambda row: row.sequence)]
-        assert found == [asdict(one) | {"time": AT} for one in changes]
+        assert found == [asdict(change) | {"time": AT} for change in changes]
 
 
 @pytest.mark.long
 def test_who_is_online_needs_nothing_of_the_log(spark, broker, cluster):
     topic = broker.topics.sessions
-    broker.create(*(one for one in broker.topics.shared() if one.name == topic))
+    broker.create(*(shared for shared in broker.topics.shared() if shared.name == topic))
     owner = fencing_producer(broker.bootstrap, topic)
     session = SessionRecord(CONNECTED, "gw1", "boot", "c1", 60, 5, "DEVICE", AT_MS)
 
     def write(sessions, end=owner.commit_transaction):
         owner.begin_transaction()
-        for key, one in sessions.items():
-            owner.produce(topic, one and session_record.encode(one), key.encode())
+        for key, session in sessions.items():
+            owner.produce(topic, session and session_record.encode(session), key.encode())
         owner.flush(60)
         end(60)
 

@@ -21,14 +21,18 @@ def on_topics(spark, *topics):
 
 def test_filters_agree_with_the_reference_matcher(spark):
     levels = ["a", "", "$SYS", "a.b\\E\n😀"]
-    topics = ["/".join(one) for depth in (1, 2, 3) for one in product(levels, repeat=depth) if one != ("",)]
+    topics = [
+        "/".join(parts) for depth in (1, 2, 3) for parts in product(levels, repeat=depth) if parts != ("",)
+    ]
     topics += ["aXb\\E\n😀", "ab", "a/a\n"]
-    starts = [*([one] for one in [*levels, "+"]), *product([*levels, "+"], repeat=2)]
+    starts = [*([level] for level in [*levels, "+"]), *product([*levels, "+"], repeat=2)]
     starts += [("a", "+", "a"), ("+", "", "+"), ("+", "+", "+")]
     filters = ["#", *filter(None, ("/".join([*start, *end]) for start in starts for end in ([], ["#"])))]
-    conditions = F.array(*(NamedFilter.parse(one).matches(F.col("topic")) for one in filters))
-    found = spark.createDataFrame([(one,) for one in topics], "topic string").select("topic", conditions)
-    assert dict(found.collect()) == {topic: [matches(one, topic) for one in filters] for topic in topics}
+    conditions = F.array(*(NamedFilter.parse(filter).matches(F.col("topic")) for filter in filters))
+    found = spark.createDataFrame([(topic,) for topic in topics], "topic string").select("topic", conditions)
+    assert dict(found.collect()) == {
+        topic: [matches(filter, topic) for filter in filters] for topic in topics
+    }
 
 
 def test_named_wildcards_become_columns(spark):

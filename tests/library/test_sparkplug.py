@@ -170,7 +170,7 @@ def test_templates_data_sets_and_the_wide_twos_complement():
 @pytest.mark.parametrize("how", [(zlib.compress,), (zlib.compress, "DEFLATE"), (gzip.compress, "GZIP")])
 def test_compression_changes_no_row(how):
     node = Encoder(AT_MS)
-    sent = [compressed(one, *how) for one in (node.birth({"a": ("INT8", -1)}), node.data({"a": -2}))]
+    sent = [compressed(message, *how) for message in (node.birth({"a": ("INT8", -1)}), node.data({"a": -2}))]
     found = decode(*sent, columns=("name", "value_long", "in_sequence", "error"))
     assert found == [("a", -1, True, None), ("a", -2, True, None)]
 

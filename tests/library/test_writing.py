@@ -32,7 +32,7 @@ def test_numbers_have_no_needless_exponent(spark, broker, cluster):
         [("t", float(text), n) for n, text in enumerate(texts)], "topic string, payload double, n int"
     )
     mqtt.write(rows, order_by="n", **cluster)
-    assert [one.payload.decode() for one in inbox(broker)] == texts
+    assert [record.payload.decode() for record in inbox(broker)] == texts
 
 
 def test_a_mistyped_prefix_is_an_error(spark, cluster):
@@ -45,7 +45,7 @@ def test_a_stream_publishes_each_topic_in_order(spark, broker, cluster):
     stream = mqtt.read_stream(spark, "in/+n", start="earliest", **cluster)
     rows = stream.selectExpr("'out/' || int(n) % 2 AS topic", "n AS payload")
     mqtt.write_stream(rows, order_by="int(payload)", trigger=NOW, **cluster).awaitTermination()
-    assert [int(one.payload) for one in inbox(broker)] == [*range(0, 100, 2), *range(1, 100, 2)]
+    assert [int(record.payload) for record in inbox(broker)] == [*range(0, 100, 2), *range(1, 100, 2)]
 
 
 def test_a_named_query_continues_in_the_sessions_checkpoint_folder(spark, broker, cluster, tmp_path):
@@ -63,13 +63,13 @@ def test_a_named_query_continues_in_the_sessions_checkpoint_folder(spark, broker
             run(name="copies")
     finally:
         spark.conf.unset("spark.sql.streaming.checkpointLocation")
-    assert [one.payload for one in inbox(broker)] == [b"1", b"2"]
+    assert [record.payload for record in inbox(broker)] == [b"1", b"2"]
 
 
 def test_payloads_of_other_types_become_text(spark, broker, cluster):
     for topic, payload in (("a", "named_struct('c', 1.5)"), ("b", "21")):
         mqtt.write(spark.range(1).selectExpr(f"'{topic}' AS Topic", f"{payload} AS payload", "id"), **cluster)
-    assert [one.payload for one in inbox(broker)] == [b'{"c":1.5}', b"21"]
+    assert [record.payload for record in inbox(broker)] == [b'{"c":1.5}', b"21"]
 
 
 def test_write_reports_an_invalid_topic_as_a_value_error(spark, cluster):
@@ -95,7 +95,7 @@ def test_a_restart_repeats_only_the_unfinished_batch(spark, broker, cluster, tmp
 
     def run():
         mqtt.write_stream(stream, checkpoint=tmp_path, trigger=NOW, **cluster).awaitTermination()
-        return [one.payload for one in inbox(broker)]
+        return [record.payload for record in inbox(broker)]
 
     publish(broker, "in/1")
     assert run() == [b"1"]
@@ -111,7 +111,7 @@ def test_a_task_that_runs_again_publishes_its_rows_again(spark, broker, cluster)
     with pytest.raises(ValueError, match="qos is 3"):
         mqtt.write(rows.withColumn("qos", F.when(F.col("payload") == 2, 3)), **cluster)
     mqtt.write(rows, **cluster)
-    assert [one.payload for one in inbox(broker)] == [b"0", b"1", b"0", b"1", b"2"]
+    assert [record.payload for record in inbox(broker)] == [b"0", b"1", b"0", b"1", b"2"]
 
 
 def test_an_invalid_topic_ends_a_stream_with_an_error_that_shows_it(spark, broker, cluster):
@@ -137,7 +137,7 @@ def test_invalid_rows_are_diverted_and_counted(spark, broker, cluster, unique, t
 
     batch = spark.range(2).selectExpr("'out/4' AS topic", "repeat('4', int(1 + id * 2e6)) AS payload", "id")
     mqtt.write(batch, divert=rejected.name, order_by="id", **cluster)
-    assert [one.payload for one in inbox(broker)] == [b"1", b"3", b"4"]
+    assert [record.payload for record in inbox(broker)] == [b"1", b"3", b"4"]
     keyless, large = broker.records_so_far(rejected.name)
     assert keyless.value == b"2"
     assert b"a topic must have" in dict(keyless.headers)["diverted-reason"]

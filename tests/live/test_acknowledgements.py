@@ -59,17 +59,17 @@ async def test_in_flight_messages_complete_after_unsubscribe(
         await here.subscribe(topic)
         for payload, qos in (("one", 1), ("two", 2), ("three", 2)):
             await publisher.publish(topic, payload, qos)
-        one, two, three = [await here.next() for _ in range(3)]
+        first, two, three = [await here.next() for _ in range(3)]
         await here.unsubscribe(topic)
         await finish(here, three.packet_id)
         await publisher.publish(topic, "too late", 2)
         here.raw.cut()
     async with device(gw2, client_id, version) as here:
         assert [await here.next(), await here.next()] == [
-            Publish(topic, b"one", 1, dup=True, packet_id=one.packet_id),
+            Publish(topic, b"one", 1, dup=True, packet_id=first.packet_id),
             Publish(topic, b"two", 2, dup=True, packet_id=two.packet_id),
         ]
-        here.raw.send(PubAck(one.packet_id))
+        here.raw.send(PubAck(first.packet_id))
         await finish(here, two.packet_id)
         await here.subscribe(topic)
         await publisher.publish(topic, "again", 2)

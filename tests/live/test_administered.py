@@ -94,7 +94,7 @@ async def test_operator_actions_reach_clients(
         gw1.node, "ann", 50, "127.0.0.1",
     )  # fmt: skip
     listed = await operator.do("GET", "/clients", params={"search": name, "connected": True})
-    assert [one["client_id"] for one in listed["items"]] == [name]
+    assert [item["client_id"] for item in listed["items"]] == [name]
 
     # A subscription is effective from the response on, for any publisher (I2).
     publisher = await connect(gw2)

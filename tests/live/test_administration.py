@@ -62,21 +62,21 @@ async def test_the_api_reports_the_cluster_state(
         )
 
     await eventually(lambda: is_whole(overview()), "gateways, router and sessions are seen", 150)
-    nodes = {one["node"]: one for one in program.get("/nodes").json()}
+    nodes = {node["node"]: node for node in program.get("/nodes").json()}
     assert nodes[gw1.node]["listeners"]["tcp"] == f"{gw1.host}:{gw1.port}"
     assert nodes[gw1.node]["counters"]["publishes"] >= 1
     assert nodes[gw1.node]["authentication"] == {"providers": [], "source": "none", "error": None}
     router = program.get("/router").json()
     assert router["generation"] >= 1
-    assert all(one["version"] is not None and one["end"] is not None for one in router["table"])
+    assert all(row["version"] is not None and row["end"] is not None for row in router["table"])
     topics = program.get("/kafka/topics", params={"limit": 1000}).json()["items"]
-    assert {one["name"] for one in topics} >= {
+    assert {topic["name"] for topic in topics} >= {
         "tbmq.msg.all",
         "tbmq.sys.state",
         "tbmq.msg.downlink.basic.gw2",
     }
-    assert [one["name"] for one in topics if one["differences"]] == []
-    readers = {one["name"]: one for one in program.get("/kafka/groups").json()["items"]}
+    assert [topic["name"] for topic in topics if topic["differences"]] == []
+    readers = {group["name"]: group for group in program.get("/kafka/groups").json()["items"]}
     assert readers["sluicemq-sessions"]["members"] == ["gw1", "gw2"]
     assert readers["router"]["partitions"][0]["offset"] is not None
     assert program.delete(f"/nodes/{gw1.node}").status_code == 409

@@ -174,13 +174,13 @@ async def test_applications_share_a_subscription(
         return peer
 
     members = [await member(at, name) for at, name in zip((gw1, gw1, gw2), names, strict=True)]
-    for one in members:
-        await one.subscribe(f"$share/workers/{first_level}/+")
+    for connected in members:
+        await connected.subscribe(f"$share/workers/{first_level}/+")
     sent = await publish(0, 100)
     got = await taken(members, 100)
     assert together(got) == sent
-    for one in members:
-        await one.client.disconnect()
+    for connected in members:
+        await connected.client.disconnect()
     # DISCONNECT has no acknowledgement, and a member is chosen until its leave reaches the coordinator.
     admin = AdminClient({"bootstrap.servers": stack.kafka})
     group = consumer_group(KafkaTopics().prefix, "workers", share_target(f"{first_level}/+"))

@@ -25,8 +25,8 @@ async def test_a_dashboard_sees_the_whole_cluster(connect, gw1, gw2, topic):
 
     async def read_until(is_done):
         while not (FORMATS.keys() <= values.keys() and is_done()):
-            for one in await dashboard.take():
-                values[one.topic.removeprefix("$SYS/broker/")] = one.payload.decode()
+            for message in await dashboard.take():
+                values[message.topic.removeprefix("$SYS/broker/")] = message.payload.decode()
 
     await dashboard.subscribe("$SYS/broker/#")
     for gateway in (gw1, gw2) * 3:
@@ -38,6 +38,8 @@ async def test_a_dashboard_sees_the_whole_cluster(connect, gw1, gw2, topic):
     await late.subscribe(*(f"$SYS/broker/{name}" for name in FORMATS))
     retained = {}
     while len(retained) < len(FORMATS):
-        retained |= {one.topic: one.payload.decode() for one in await late.take() if one.retain}
+        retained |= {
+            message.topic: message.payload.decode() for message in await late.take() if message.retain
+        }
     for name, form in FORMATS.items():
         assert re.fullmatch(form, retained[f"$SYS/broker/{name}"])

@@ -75,4 +75,6 @@ async def test_mosquitto_sub_removes_a_retained_tree(connect, gw2, topic):
         if tool.returncode is None:  # version 2.0.11 keeps running, also against Mosquitto
             tool.kill()
         await tool.wait()
-    assert sorted((one.topic, one.payload) for one in deletions) == [(name, b"") for name in topics]
+    assert sorted((deletion.topic, deletion.payload) for deletion in deletions) == [
+        (name, b"") for name in topics
+    ]

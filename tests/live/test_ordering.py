@@ -46,7 +46,7 @@ async def test_every_kind_of_subscriber_gets_each_node_in_sequence(connect, gw1,
 
     for name, host in hosts.items():
         messages = await host.take(NODES * len(SEQUENCE))
-        assert sorted(int(one.payload) for one in messages) == sorted(SEQUENCE * NODES), name
+        assert sorted(int(message.payload) for message in messages) == sorted(SEQUENCE * NODES), name
         streams = defaultdict(list)  # QoS 0 deliveries are not ordered against those at QoS 1 and 2
         for message in messages:
             streams[message.topic.split("/")[3], message.qos > 0].append(int(message.payload))

@@ -59,19 +59,19 @@ async def test_one_copy_carries_all_subscription_identifiers(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """One copy with all of the client's own identifiers, and nobody else's."""
-    one, many, publisher = await connect(gw2), await connect(gw2), await connect(gw1)
+    single, many, publisher = await connect(gw2), await connect(gw2), await connect(gw1)
     exact, tail, plus = filters_of(topic)
-    await one.subscribe(exact, qos=1, identifier=1)
+    await single.subscribe(exact, qos=1, identifier=1)
     await many.subscribe(exact, qos=1, identifier=2)
     await many.subscribe(tail, qos=0, identifier=268_435_455)
     await many.subscribe(plus, qos=0)
     await publisher.publish(topic, "x")
-    assert list(map(shown, await one.take())) == [("x", 1, (1,))]
+    assert list(map(shown, await single.take())) == [("x", 1, (1,))]
     assert list(map(shown, await many.take())) == [("x", 1, (2, 268_435_455))]
     await many.unsubscribe(plus)
     await many.subscribe(exact, qos=1)
     await publisher.publish(topic, "y")
-    assert list(map(shown, await one.take())) == [("y", 1, (1,))]
+    assert list(map(shown, await single.take())) == [("y", 1, (1,))]
     assert list(map(shown, await many.take())) == [("y", 1, (268_435_455,))]
 
 

@@ -27,5 +27,5 @@ async def test_a_silent_client_with_a_full_socket_is_disconnected(connect, gw1, 
             silent.send("C000")
         await watcher.wait_for(24)
         silent.send(Publish(f"{topic}/last", bytes(70_000)))
-        assert b"gone" in [one.payload for one in await watcher.take(25)]
+        assert b"gone" in [message.payload for message in await watcher.take(25)]
         silent.cut()

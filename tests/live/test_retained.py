@@ -290,7 +290,7 @@ async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     publishers = [await connect(address) for address in (gw1, gw2)]
     subscriber = await connect(gw2)
     topics = [f"{topic}/{number}" for number in range(120)]
-    await asyncio.gather(*(publishers[0].publish(one, "off", retain=True) for one in topics))
+    await asyncio.gather(*(publishers[0].publish(name, "off", retain=True) for name in topics))
 
     async def race(number: int, name: str) -> None:
         on = asyncio.create_task(publishers[number % 2].publish(name, "on", retain=True))
@@ -309,7 +309,7 @@ async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     for name in topics:
         payloads = [message.payload for message in subscriber.inbox if message.topic == name]
         assert payloads in ([b"on"], [b"off", b"on"]), payloads
-    await asyncio.gather(*(publishers[0].publish(one, b"", retain=True) for one in topics))
+    await asyncio.gather(*(publishers[0].publish(name, b"", retain=True) for name in topics))
 
 
 async def test_a_retained_counter_never_goes_backwards_for_new_subscribers(

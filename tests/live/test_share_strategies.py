@@ -62,7 +62,7 @@ async def test_each_group_uses_its_own_strategy(
             assert len(by_topic["gw1", name] | by_topic["gw2", name]) == 1
         for at in publishers:
             assert len(union([who for (by, _), who in by_client.items() if by == at])) == 1
-            nearest = {one for one in here if (one is members[2]) == (at == "gw2")}
+            nearest = {member for member in here if (member is members[2]) == (at == "gw2")}
             assert union([who for (by, _), who in got["near"].items() if by == at]) <= (nearest or set(here))
         [stuck] = union(list(got["stuck"].values()))
         return stuck

@@ -141,15 +141,15 @@ async def test_malformed_share_filters_are_rejected(gw1: MqttAddress) -> None:
 async def test_a_member_that_unsubscribes_gets_no_more(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, group: str
 ) -> None:
-    one, other, publisher = await connect(gw1), await connect(gw2), await connect(gw1)
-    await one.subscribe(group)
+    first, other, publisher = await connect(gw1), await connect(gw2), await connect(gw1)
+    await first.subscribe(group)
     await other.subscribe(group)
-    assert await one.unsubscribe(group) == (0,)
+    assert await first.unsubscribe(group) == (0,)
     sent = [str(number) for number in range(20)]
     for payload in sent:
         await publisher.publish(topic, payload, 1)
     assert await other.payloads(20) == sent
-    assert one.inbox == []
+    assert first.inbox == []
 
 
 @pytest.mark.mqtt(v5="3.1.3-8 3.1.4-2")
@@ -165,8 +165,8 @@ async def test_queue_prefix_is_a_share_group(
 ) -> None:
     """`$queue/<filter>` is `$share/$queue/<filter>`, also for an offline client."""
     persistent = {"client_id": unique("q"), "clean_start": False, "properties": PERSISTENT}
-    one, other, publisher = await connect(gw1, V3_1_1), await connect(gw2, **persistent), await connect(gw2)
-    await one.subscribe(f"$queue/{topic}", qos=1)
+    first, other, publisher = await connect(gw1, V3_1_1), await connect(gw2, **persistent), await connect(gw2)
+    await first.subscribe(f"$queue/{topic}", qos=1)
     await other.subscribe(f"$share/$queue/{topic}", qos=1)
 
     async def publish(begin: int, end: int) -> list[str]:
@@ -175,10 +175,10 @@ async def test_queue_prefix_is_a_share_group(
         return [str(number) for number in range(begin, end)]
 
     sent = await publish(0, 20)
-    got = await taken([one, other], 20)
+    got = await taken([first, other], 20)
     assert together(got) == sent
     assert [len(payloads) for payloads in got] == [10, 10]
-    await one.unsubscribe(f"$queue/{topic}")
+    await first.unsubscribe(f"$queue/{topic}")
     alone = await publish(20, 30)
     assert await other.payloads(10) == alone
     await other.client.disconnect()
@@ -187,4 +187,4 @@ async def test_queue_prefix_is_a_share_group(
     other = await connect(gw1, **persistent)
     assert await other.payloads(10) == away
     assert await other.unsubscribe(f"$queue/{topic}") == (0,)
-    assert one.inbox == []
+    assert first.inbox == []

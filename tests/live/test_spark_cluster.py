@@ -72,7 +72,7 @@ async def test_a_rule_that_keeps_failing_stops_nothing_and_is_reported(clustered
         hot = f'{{"celsius": {20 + rounds}}}'
         await client.publish("s/1", "offline")
         await client.publish("s/1", hot)
-        came = [(one.topic, one.payload.decode()) for one in await client.take(3, TIMEOUT)]
+        came = [(message.topic, message.payload.decode()) for message in await client.take(3, TIMEOUT)]
         assert came == [("s/1", "offline"), ("s/1", hot), ("alarm/s/1", hot)]
     await eventually(lambda: metric('hook_failures_total{hook="rule alarms"}') == rounds, "each counts once")
     assert metric("query_failures_total") == 0
@@ -133,7 +133,7 @@ async def test_executors_import_from_the_shipped_wheel(clustered: Stack, connect
             await asyncio.gather(*(device.publish(topic) for _ in range(20)))
             await device.take(20, TIMEOUT)
     for path in forked_from(clustered).values():
-        assert [one for one in path if one.endswith(".whl") and "/" not in one]
+        assert [folder for folder in path if folder.endswith(".whl") and "/" not in folder]
         assert str(SOURCE) not in path
 
 

@@ -46,17 +46,17 @@ async def test_leading_wildcards_never_match_what_the_broker_publishes(
     filters = ("#", "+/brokers", "+/#", f"$share/{unique('g')}/#")
     for peer, filter in zip(wildcards, filters, strict=True):
         await peer.subscribe(filter, fence, qos=1)
-    both, one = await connect(gw2), await connect(gw2)
+    both, single = await connect(gw2), await connect(gw2)
     await both.subscribe("#", "$SYS/#", fence, qos=1)
-    await one.subscribe("$SYS/brokers/+/clients/+/connected", fence, qos=1)
+    await single.subscribe("$SYS/brokers/+/clients/+/connected", fence, qos=1)
     await connect(gw1, client_id=name)
     publisher = await connect(gw1)
-    await came_until(one, told)  # A gateway publishes client events in batches, after a short delay.
+    await came_until(single, told)  # A gateway publishes client events in batches, after a short delay.
     await publisher.publish(fence, "fence")
     for peer in wildcards:
         assert not any(message.topic.startswith("$") for message in await came_until(peer, fence))
     assert sum(message.topic == told for message in await came_until(both, fence)) == 1
-    assert not any(message.topic == told for message in await came_until(one, fence))
+    assert not any(message.topic == told for message in await came_until(single, fence))
 
 
 @pytest.mark.also_real

@@ -38,8 +38,8 @@ def reading(topic, payload, births):
     levels = topic.split("/")
     if levels[0] == "spBv1.0":
         message = library()._protobuf.Payload.FromString(payload)
-        births |= {(levels[3], one.alias): one for one in message.metrics if one.name}
-        [power] = [one for one in message.metrics if births[levels[3], one.alias].name == "Power"]
+        births |= {(levels[3], metric.alias): metric for metric in message.metrics if metric.name}
+        [power] = [metric for metric in message.metrics if births[levels[3], metric.alias].name == "Power"]
         return levels[3], message.timestamp / 1000, library().DataType.INT32.decode(power.int_value)
     fields = json.loads(payload)
     if levels[0] == "tele":
@@ -56,8 +56,8 @@ async def retained_alerts(gateway, count):
     alerts = {message.topic: json.loads(message.payload) for message in await peer.take(count)}
     peer.client.drop()
     return {
-        topic: (datetime.fromisoformat(one["time"]).timestamp(), one["watts"])
-        for topic, one in alerts.items()
+        topic: (datetime.fromisoformat(alert["time"]).timestamp(), alert["watts"])
+        for topic, alert in alerts.items()
     }
 
 

@@ -27,14 +27,14 @@ def dependencies(extras: set[str]) -> set[str]:
     found: set[str] = set()
     seen: set[str] = set()
     while waiting:
-        one = waiting.pop()
-        if str(one) in seen:
+        requirement = waiting.pop()
+        if str(requirement) in seen:
             continue
-        seen.add(str(one))
-        found.add(canonicalize_name(one.name))
-        for text in requires(one.name) or []:
+        seen.add(str(requirement))
+        found.add(canonicalize_name(requirement.name))
+        for text in requires(requirement.name) or []:
             needed = Requirement(text)
-            wanted = [{"extra": extra} for extra in one.extras] or [{"extra": ""}]
+            wanted = [{"extra": extra} for extra in requirement.extras] or [{"extra": ""}]
             if needed.marker is None or any(needed.marker.evaluate(each) for each in wanted):
                 waiting.append(needed)
     return found

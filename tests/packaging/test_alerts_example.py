@@ -54,13 +54,13 @@ async def check_alerts(gateway):
     messages = await subscriber.take(len(expected), 240)
     alerts = [(message.topic, json.loads(message.payload)) for message in messages]
     assert {
-        (topic, datetime.fromisoformat(one["minute"])): one["celsius"] for topic, one in alerts
+        (topic, datetime.fromisoformat(alert["minute"])): alert["celsius"] for topic, alert in alerts
     } == pytest.approx(expected)
 
     late = await Peer.connect(gateway)
     await late.subscribe("alerts/#", qos=1)
     last = {message.topic: message.payload for message in messages}
-    assert all(json.loads(last[topic])["minute"] >= one["minute"] for topic, one in alerts)
+    assert all(json.loads(last[topic])["minute"] >= alert["minute"] for topic, alert in alerts)
     assert {message.topic: message.payload for message in await late.take(len(last))} == last
     assert not subscriber.inbox
     for peer in (subscriber, sensor, late):

@@ -55,7 +55,10 @@ def test_it_has_one_package_and_no_dependency(small_wheel):
         [info] = tops - {"sluicemq"}
         metadata = message_from_bytes(packed.read(f"{info}/METADATA"))
     assert metadata["Version"] == wheel.settings()["metadata"]["version"]
-    assert all("extra ==" in one and "pyspark" not in one for one in metadata.get_all("Requires-Dist"))
+    assert all(
+        "extra ==" in requirement and "pyspark" not in requirement
+        for requirement in metadata.get_all("Requires-Dist")
+    )
 
 
 @pytest.mark.timeout(600)
@@ -80,7 +83,7 @@ def test_a_job_reads_and_writes_beside_its_own_packages(small_wheel, kafka, uniq
         text=True,
     )
     assert done.returncode == 0, done.stderr
-    assert [(one.topic, one.payload) for one in inbox(broker)] == [("out/a", b"21.5")]
+    assert [(record.topic, record.payload) for record in inbox(broker)] == [("out/a", b"21.5")]
     versions, routes, config = done.stdout.splitlines()[-3:]
     assert versions == f"{wheel.settings()['metadata']['version']} {OLDEST}"
     assert "routes is unavailable: it needs Spark 4.2" in routes

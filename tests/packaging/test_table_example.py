@@ -83,7 +83,7 @@ async def run_until_killed(broker, target, folder, example, batch):
 
 async def test_each_message_is_one_row_after_a_kill(kafka, unique, target, tmp_path, capfd):
     broker = Broker(kafka.bootstrap, KafkaTopics(unique("t")))
-    broker.create(*(one for one in broker.topics.shared(2) if one.name == broker.topics.publishes))
+    broker.create(*(topic for topic in broker.topics.shared(2) if topic.name == broker.topics.publishes))
     broker.publish("sensors/broken/temp", b"not JSON")
     expected = [("broken", None, None)]
     for batch in range(2):

@@ -59,7 +59,9 @@ def _runtime() -> list[Requirement]:
 
 def _all() -> list[Requirement]:
     return _runtime() + [
-        one for text in _setup()["options.extras_require"].values() for one in _requirements(text)
+        requirement
+        for text in _setup()["options.extras_require"].values()
+        for requirement in _requirements(text)
     ]
 
 
@@ -74,23 +76,23 @@ def _imported(file: Path) -> set[str]:
     return found
 
 
-@pytest.mark.parametrize("one", _runtime(), ids=lambda one: one.name)
-def test_requirements_have_lower_and_upper_bounds(one: Requirement) -> None:
+@pytest.mark.parametrize("requirement", _runtime(), ids=lambda requirement: requirement.name)
+def test_requirements_have_lower_and_upper_bounds(requirement: Requirement) -> None:
     """Older versions are untested, and newer ones may change behaviour or owner."""
-    operators = {specifier.operator for specifier in one.specifier}
+    operators = {specifier.operator for specifier in requirement.specifier}
     assert operators & _LOWER
     assert operators & _UPPER
 
 
-@pytest.mark.parametrize("one", _all(), ids=str)
-def test_requirements_are_installed_and_have_no_url(one: Requirement) -> None:
-    assert one.url is None
-    assert version(one.name) in one.specifier
+@pytest.mark.parametrize("requirement", _all(), ids=str)
+def test_requirements_are_installed_and_have_no_url(requirement: Requirement) -> None:
+    assert requirement.url is None
+    assert version(requirement.name) in requirement.specifier
 
 
 def test_every_import_is_a_declared_dependency() -> None:
     """A transitive dependency may disappear with any upgrade."""
-    asked = {canonicalize_name(one.name) for one in _runtime()}
+    asked = {canonicalize_name(requirement.name) for requirement in _runtime()}
     owners = packages_distributions()
     unasked: dict[str, str] = {}
     for room in ROOMS:

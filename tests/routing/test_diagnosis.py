@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 def broker(kafka, topics):
     broker = Broker(kafka.bootstrap, topics)
     broker.create(
-        *(sized_for(one, LARGEST_PACKET_BYTES) for one in [*topics.shared(4, 2), *topics.of_node("n1")])
+        *(sized_for(topic, LARGEST_PACKET_BYTES) for topic in [*topics.shared(4, 2), *topics.of_node("n1")])
     )
     broker.producer = Producer(
         {"bootstrap.servers": kafka.bootstrap, "message.max.bytes": LARGEST_RECORD_BYTES}

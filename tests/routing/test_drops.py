@@ -25,7 +25,7 @@ def test_a_rules_oversize_records_are_reported(spark):
     found = drop_oversize(
         spark.createDataFrame(rows, ddl), {"a": 10_000, "b": 10_000}, reported_to("drops")
     ).collect()
-    assert [one.topic for one in found] == ["a", "drops", "b", "drops", "c", "c"]
+    assert [row.topic for row in found] == ["a", "drops", "b", "drops", "c", "c"]
     assert drop_record.decode(found[1].value) == Drop(OVERSIZE, 3, 20_000, "a")
 
 
@@ -75,7 +75,7 @@ def test_drops_are_reported_while_a_real_time_batch_runs(spark, broker, tmp_path
             drops.append(drop_record.decode(record.value))
             if drops[-1].offset == 4:
                 break
-        assert {(one.reason, one.offset) for one in drops} == {
+        assert {(drop.reason, drop.offset) for drop in drops} == {
             (MISSING_TOPIC, 1),
             (OVERSIZE, 2),
             (MISSING_TOPIC, 4),

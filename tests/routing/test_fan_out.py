@@ -38,13 +38,16 @@ def count_routed(records, table, shapes=(), **options):
 def test_routes_in_the_table_and_in_band(spark):
     kinds = itertools.cycle(["device", "share", "app", "node"])
     targets = [{"node": f"n{number}", "kind": next(kinds)} for number in range(800)]
-    in_band = json.dumps([{"filter": "new", **one} for one in targets]).encode()
+    in_band = json.dumps([{"filter": "new", **target} for target in targets]).encode()
     records = publishes(
         spark,
         {"key": b"known", "value": bytes(MIB), "headers": [QOS_1]},
         {"key": b"new", "value": bytes(MIB), "headers": [QOS_1, ("routes", in_band)]},
     )
-    assert count_routed(records, routes(spark, *({"route_key": "known", **one} for one in targets))) == 1_600
+    assert (
+        count_routed(records, routes(spark, *({"route_key": "known", **target} for target in targets)))
+        == 1_600
+    )
 
 
 @pytest.mark.long

@@ -25,7 +25,7 @@ topic_filter = st.builds(
 
 target = st.tuples(
     topic_filter, st.sampled_from([NODE, NODE0, DEVICE, SHARE]), st.sampled_from(["n1", "n2", "client/1"])
-).filter(lambda one: one[1] == DEVICE or one[2] != "client/1")
+).filter(lambda route: route[1] == DEVICE or route[2] != "client/1")
 WAYS = {DEVICE: "persisted", SHARE: "shared"}
 message = st.tuples(topic, st.integers(0, 2), st.sets(target, max_size=3))
 

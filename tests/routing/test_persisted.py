@@ -58,13 +58,15 @@ def told(
 
 
 def expected(broker: Broker) -> Told:
-    routes = {(one.filter, *made) for one in SUBSCRIPTIONS for made in routes_of(one)}
+    routes = {
+        (subscription.filter, *made) for subscription in SUBSCRIPTIONS for made in routes_of(subscription)
+    }
     routes = {(f, k, to) for f, k, to in routes if k != NODE0 or (f, NODE, to) not in routes}
     found: Told = Counter()
     for topic in ("p/1", "q/1"):
         hits = [(hit.filter, hit.kind, hit.node) for hit in HITS] if topic == "p/1" else []
         for qos in range(3):
-            for filter, kind, to in [*(one for one in routes if matches(one[0], topic)), *hits]:
+            for filter, kind, to in [*(listed for listed in routes if matches(listed[0], topic)), *hits]:
                 if takes(kind, qos):
                     place = broker.topics.persisted if kind == DEVICE else broker.topics.downlink(to)
                     if kind == APP:
@@ -80,8 +82,15 @@ def test_batch_and_stream_agree_with_the_contracts(
 ) -> None:
     broker.create_nodes("n1", "n2")
     broker.create(*(broker.topics.of_application(f"app{n}") for n in range(3)))
-    for one in SUBSCRIPTIONS:
-        broker.subscribe(one.client_id, one.filter, one.node, qos=one.qos, kind=one.kind, target=one.target)
+    for subscription in SUBSCRIPTIONS:
+        broker.subscribe(
+            subscription.client_id,
+            subscription.filter,
+            subscription.node,
+            qos=subscription.qos,
+            kind=subscription.kind,
+            target=subscription.target,
+        )
     for qos in range(3):
         broker.publish("p/1", b"%d" % qos, HITS, qos)
         broker.publish("q/1", b"%d" % qos, (), qos)
@@ -129,11 +138,11 @@ def test_batch_and_stream_agree_with_the_contracts(
 def test_explanations_and_replays_have_each_client_of_an_in_band_list(spark) -> None:
     header = routes_header([RouteHit("t", "\0a\0é\x007", DEVICE), RouteHit("t", "c", DEVICE)])
     records = rows.publishes(spark, {"headers": [QOS_HEADERS[1], header]})
-    assert sorted(one.target for one in explain_targets(records, rows.routes(spark), []).collect()) == list(
+    assert sorted(row.target for row in explain_targets(records, rows.routes(spark), []).collect()) == list(
         "acé"
     )
     [record] = replayed(records, frozenset(), in_band=True).collect()
-    assert tuple(record.headers[-1]) == routes_header([RouteHit("t", one, DEVICE) for one in "aéc"])
+    assert tuple(record.headers[-1]) == routes_header([RouteHit("t", letter, DEVICE) for letter in "aéc"])
 
 
 def test_a_marker_of_applications_names_each() -> None:

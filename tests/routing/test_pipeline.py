@@ -65,7 +65,10 @@ def at_each_qos(spark: SparkSession, hit: RouteHit) -> DataFrame:
     records = (PublishRecord("a/b", b"p", "c", "gw1", qos, routes=[hit]) for qos in range(3))
     return rows.publishes(
         spark,
-        *({"key": b"a/b", "value": b"p", "headers": publish_headers(one), "partition": 3} for one in records),
+        *(
+            {"key": b"a/b", "value": b"p", "headers": publish_headers(record), "partition": 3}
+            for record in records
+        ),
     )
 
 
@@ -103,7 +106,9 @@ def test_a_route_in_the_table_and_among_a_few_in_band_yields_one_record(spark):
         for count, copies in ((0, 1), (7, 1), (8, 2))
     ]
     records = [PublishRecord("a/b", b"", routes=[RouteHit("a/+", "n1"), *others]) for others, _ in cases]
-    publishes = rows.publishes(spark, *({"key": b"a/b", "headers": publish_headers(one)} for one in records))
+    publishes = rows.publishes(
+        spark, *({"key": b"a/b", "headers": publish_headers(record)} for record in records)
+    )
     table = rows.routes(spark, ("a/+", "n1"), ("a/+", "n2"), ("a/b", "n1"))
     found = routed(publishes, table, Shape(2, (1,), False))
     for offset, (others, copies) in enumerate(cases):
@@ -129,7 +134,9 @@ def test_a_probe_is_answered_once_for_each_table_partition(spark: SparkSession) 
     answers = routed(probes, table, *shapes, generation=9)
     assert all(is_answer(row.headers) for row in answers)  # Wildcards do not match a probe.
     assert {row.topic for row in answers} == {TOPICS.downlink("n1")}
-    assert sorted((decode_answer(row.headers) for row in answers), key=lambda one: one.table_partition) == [
+    assert sorted(
+        (decode_answer(row.headers) for row in answers), key=lambda answer: answer.table_partition
+    ) == [
         ProbeAnswer(42, 1, 5, 0, 10, 9),
         ProbeAnswer(42, 1, 5, 1, 11, 9),
     ]

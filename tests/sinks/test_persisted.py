@@ -264,7 +264,7 @@ def test_a_running_sink_that_retention_overtakes_counts_the_gap_once(spark, log,
     monkeypatch.setattr("sinks.persisted.destination.run_on_workers", run_late)
     assert store_all(spark, log, settings).progress.dropped["retention"] == 15
     with closing(settings.open()) as store:
-        assert [one.offset for one in store.backlog(log.partition_of("c"), "c").messages] == [
+        assert [message.offset for message in store.backlog(log.partition_of("c"), "c").messages] == [
             0,
             *offsets[15:],
         ]
@@ -366,4 +366,6 @@ def test_a_broadcast_waits_for_acknowledgements_beyond_its_batch(spark, log, set
     monkeypatch.setattr("sinks.persisted.destination.read_log", read_later)
     counters = store_all(spark, log, settings).progress.total
     assert (counters.records, counters.stored) == (2, 1)
-    assert [one.value for one in store.backlog(log.partition_of(target), offline).messages] == [bytes(5_000)]
+    assert [message.value for message in store.backlog(log.partition_of(target), offline).messages] == [
+        bytes(5_000)
+    ]

@@ -59,7 +59,7 @@ def peak_mib(pid):
 
 
 def peaks_mib(stack):
-    return {one.node: peak_mib(stack.pid(one.node)) for one in stack.mqtt}
+    return {address.node: peak_mib(stack.pid(address.node)) for address in stack.mqtt}
 
 
 def restarted(stack):
@@ -103,7 +103,7 @@ class Subscriber:
         )
 
     async def subscribe(self):
-        assert set(await self.client.subscribe(*(Subscription(one, 1) for one in self.filters))) == {1}
+        assert set(await self.client.subscribe(*(Subscription(filter, 1) for filter in self.filters))) == {1}
 
     @property
     def is_done(self):
@@ -151,54 +151,54 @@ class Run:
             await asyncio.wait_for(self._echo(bystander), PATIENCE)
         finally:
             for client in filter(
-                None, (bystander, self._publisher, *(one.client for one in self.subscribers))
+                None, (bystander, self._publisher, *(subscriber.client for subscriber in self.subscribers))
             ):
                 client.drop()
             await asyncio.sleep(0)
 
     def _verify(self):
         wrong = {}
-        for one in self.subscribers:
-            has_order = one.copies == 1 and self.load.source in ("live", "hook")
-            numbers = one.numbers if has_order else sorted(one.numbers)
-            if numbers != sorted([*range(self.load.messages)] * one.copies):
-                wrong[one.name] = len(numbers)
+        for subscriber in self.subscribers:
+            has_order = subscriber.copies == 1 and self.load.source in ("live", "hook")
+            numbers = subscriber.numbers if has_order else sorted(subscriber.numbers)
+            if numbers != sorted([*range(self.load.messages)] * subscriber.copies):
+                wrong[subscriber.name] = len(numbers)
         assert not wrong, f"{len(wrong)} subscribers got other messages: {list(wrong.items())[:5]}"
 
     async def _deliver(self, bystander):
         load, subscribers = self.load, self.subscribers
-        away = [one for one in subscribers if load.is_queued and one.kind != "clean"]
-        await for_each(subscribers, lambda one: one.connect(3_600 if away else 1))
+        away = [subscriber for subscriber in subscribers if load.is_queued and subscriber.kind != "clean"]
+        await for_each(subscribers, lambda subscriber: subscriber.connect(3_600 if away else 1))
         if load.source != "retained":
             await for_each(subscribers, Subscriber.subscribe)
         while load.source == "hook" and not all(
-            one.is_routed for one in subscribers
+            subscriber.is_routed for subscriber in subscribers
         ):  # it needs the route table
             await self._publisher.publish(f"hook/{self._prefix}", qos=1)
             await asyncio.sleep(2)
-        await for_each(away, lambda one: one.client.disconnect())
+        await for_each(away, lambda subscriber: subscriber.client.disconnect())
         self._pause()
         await for_each(range(load.messages), self._publish)
         await self._echo(bystander)
         await self.before_return()
-        await asyncio.gather(*(one.connect() for one in away))
+        await asyncio.gather(*(subscriber.connect() for subscriber in away))
         if load.source == "retained":
             await for_each(subscribers, Subscriber.subscribe)
         if load.is_slow:
             self._pause()
             for _ in range(10):
                 await self._echo(bystander)
-            for one in subscribers:
-                one.client.resume_reading()
-        while not all(one.is_done for one in subscribers):
+            for subscriber in subscribers:
+                subscriber.client.resume_reading()
+        while not all(subscriber.is_done for subscriber in subscribers):
             await self._echo(bystander)
 
     async def before_return(self):
         """The messages are routed, and the subscribers of a queue are still offline."""
 
     def _pause(self):
-        for one in self.subscribers if self.load.is_slow else ():
-            one.client.pause_reading()
+        for subscriber in self.subscribers if self.load.is_slow else ():
+            subscriber.client.pause_reading()
 
     async def _publish(self, number):
         (topic, payload, pairs), source = self.message(number), self.load.source

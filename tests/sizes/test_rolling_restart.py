@@ -64,14 +64,14 @@ async def restart_beside_busy_backends(stack):
     gw1, gw2, edge = stack.mqtt
     on_gateway, on_edge = ([Backend(node, number) for number in range(BACKENDS)] for node in (gw1, edge))
     backends = on_gateway + on_edge
-    for one in backends:
-        await one.connect()
-        await one.client.subscribe(Subscription("readings", 1))
-        await one.client.disconnect()
+    for backend in backends:
+        await backend.connect()
+        await backend.client.subscribe(Subscription("readings", 1))
+        await backend.client.disconnect()
     await publish_and_store(stack, range(QUEUED))
     await for_each(backends, Backend.return_and_pause)
     await publish_and_store(stack, range(QUEUED, ALL))
-    assert max(len(one.numbers) for one in backends) < QUEUED
+    assert max(len(backend.numbers) for backend in backends) < QUEUED
     for restarted, readers in ((gw2, on_gateway), (gw1, on_edge)):
         await asyncio.to_thread(stack.wait_restarted, restarted.node, stack.terminate(restarted.node))
         await for_each(readers, Backend.read_all)

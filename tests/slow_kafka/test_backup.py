@@ -29,7 +29,7 @@ async def sluicemq(command):
 def queued_in(backup):
     reader = folder.Reader(backup, print)
     entries = [*reader.entries(folder.SESSIONS), *reader.entries(folder.GROUPS)]
-    return [one.payload.decode() for one in entries if isinstance(one, Queued)]
+    return [entry.payload.decode() for entry in entries if isinstance(entry, Queued)]
 
 
 async def test_a_backup_has_what_was_acknowledged_just_before(tmp_path):

@@ -60,4 +60,4 @@ def drop(store: Store, client_id: str = "a") -> int:
 
 def offsets(store: Store, client_id: str = "a", partition: int = 0) -> list[int]:
     """A client's backlog."""
-    return [one.offset for one in store.backlog(partition, client_id).messages]
+    return [message.offset for message in store.backlog(partition, client_id).messages]

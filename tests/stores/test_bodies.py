@@ -41,7 +41,7 @@ def bodies(store):
 
 def queues(store):
     found = {name: store.backlog(0, name) for name in CLIENTS}
-    return {name: (one.messages, one.received) for name, one in found.items()}
+    return {name: (backlog.messages, backlog.received) for name, backlog in found.items()}
 
 
 @pytest.mark.integration
@@ -60,7 +60,7 @@ def test_a_store_with_bodies_equals_one_without(reopen, clock, tmp_path, request
             choices = (
                 broadcast(at, chance.sample(CLIENTS, chance.choice([2, 3])), value, *expiry),
                 [message(at, name, value)],
-                [acked(at, earlier, client_id=one) for one in CLIENTS],
+                [acked(at, earlier, client_id=client) for client in CLIENTS],
                 [received(at, earlier, client_id=name)],
                 [cleared(at, name)],
             )
@@ -88,15 +88,18 @@ def test_a_body_lasts_as_long_as_its_last_message(store, clock, monkeypatch, end
     monkeypatch.setattr("stores.sql_sweep._BODIES", 3)
     monkeypatch.setattr("stores.redis_sweep._HOLDERS", 12)
     fleet, chunks = [f"d{number}" for number in range(30)], [b"%100000d" % number for number in range(10)]
-    sink(store, [broadcast(at, fleet, one) for at, one in enumerate(chunks)], 1_024)
+    sink(store, [broadcast(at, fleet, chunk) for at, chunk in enumerate(chunks)], 1_024)
     sink(store, [[acked(10, *range(10), client_id=name) for name in fleet if name != "d20"]])
     store.drop_expired()
     assert bodies(store) == 10
     if isinstance(store, RedisStore):
         assert {store._client.zcard(key) for key in store._scan("holders")} == {1}
     backlog = store.backlog(0, "d20", 250_000)
-    assert ([one.value for one in backlog.messages], list(backlog.unread)) == (chunks[:2], list(range(2, 10)))
-    assert [one.value for one in store.page(0, "d20", 4, 250_000)] == chunks[4:7]
+    assert ([message.value for message in backlog.messages], list(backlog.unread)) == (
+        chunks[:2],
+        list(range(2, 10)),
+    )
+    assert [message.value for message in store.page(0, "d20", 4, 250_000)] == chunks[4:7]
     if end == "acknowledged":
         sink(store, [[acked(11, *range(10), client_id="d20")]])
         store.sweep(0)
@@ -114,4 +117,4 @@ def test_a_message_whose_body_is_gone_is_left_to_the_log(store):
     sink(store, [broadcast(0, CLIENTS, bytes(2_000)), [message(1)]], 1_024)
     store._client.delete(*store._scan("body"))
     assert list(store.backlog(0, "a").unread) == [0, 1]
-    assert [one.offset for one in store.page(0, "a", 0)] == [1]
+    assert [message.offset for message in store.page(0, "a", 0)] == [1]

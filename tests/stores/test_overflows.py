@@ -78,7 +78,7 @@ def test_a_load_ends_an_overflow_and_its_releases_still_count(store):
 def test_a_members_shared_messages_are_remembered_until_a_forwarder_has_checked_them(store):
     records = [message(0), *(message(at, headers=SHARED) for at in range(1, 5))]
     write(store, *records, *(message(at, "$share/g/t", headers=SHARED) for at in range(5, 8)))
-    assert {key: one.shared for key, one in store.overflows(0).items()} == {
+    assert {key: overflow.shared for key, overflow in store.overflows(0).items()} == {
         "a": range(1, 3),
         "$share/g/t": range(0),
     }

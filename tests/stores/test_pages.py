@@ -16,7 +16,7 @@ def test_clients_share_one_page_and_the_rest_is_listed(store, large, monkeypatch
     monkeypatch.setattr("stores.redis._LISTED_BYTES", 50_000)
     write(store, *(message(at, "ab"[at % 2], **large) for at in range(100)), message(100, headers=SHARED))
     a, b = store.backlogs(0, ["a", "b"], 35_000).values()
-    assert ([one.offset for one in a.messages], b.messages) == ([0, 2, 4], [])
+    assert ([message.offset for message in a.messages], b.messages) == ([0, 2, 4], [])
     assert (list(a.unread), list(b.unread)) == (list(range(6, 101, 2)), list(range(1, 100, 2)))
     assert (list(a.unread_shared), list(b.unread_shared)) == ([100], [])
     for start, size, expected in [
@@ -25,7 +25,7 @@ def test_clients_share_one_page_and_the_rest_is_listed(store, large, monkeypatch
         (98, 1 << 20, [98, 100]),
         (101, 1, []),
     ]:
-        assert [one.offset for one in store.page(0, "a", start, size)] == list(expected)
+        assert [message.offset for message in store.page(0, "a", start, size)] == list(expected)
 
 
 def test_a_listing_that_the_limit_overtakes_begins_again(monkeypatch):

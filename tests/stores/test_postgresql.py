@@ -66,7 +66,7 @@ def test_sessions_of_the_first_schema_open_whole(any_url):
     with closing(open_store(any_url, clock=lambda: 0)) as store:
         for number, client in enumerate(clients):
             backlog = store.backlog(0, client)
-            assert ([one.value for one in backlog.messages], backlog.received) == ([b"v"], {2})
+            assert ([message.value for message in backlog.messages], backlog.received) == ([b"v"], {2})
             assert Repeats.from_json(backlog.position.repeats).is_repeat(0, 5, client, "f")
             write(store, acked(9 + number, 2, 3, client_id=client))
         assert store.counts().messages == 0
@@ -81,7 +81,9 @@ def test_a_message_store_of_the_first_schema_accepts_the_longest_topics(any_url)
         store.write(0, None, 3, arrived)
         store.write(1, None, 3, arrived)
         assert [store.last_offset(topic) for topic in topics] == [9, 2, 2]
-        assert {one.topic for one in store.find(MessageRange(f"{INCOMPRESSIBLE}/+"))} == set(topics[1:])
+        assert {message.topic for message in store.find(MessageRange(f"{INCOMPRESSIBLE}/+"))} == set(
+            topics[1:]
+        )
 
 
 @contextmanager
@@ -146,7 +148,7 @@ def test_a_database_works_behind_pgbouncer_and_leaves_nothing_in_its_sessions(ur
         with ThreadPoolExecutor(4) as threads:
             list(threads.map(lambda number: use(database, number), range(40)))
         with psycopg.connect(pooled) as first, psycopg.connect(pooled) as second:
-            assert [one.execute(LEFT_IN_SESSION).fetchall() for one in (first, second)] == [[], []]
+            assert [opened.execute(LEFT_IN_SESSION).fetchall() for opened in (first, second)] == [[], []]
 
 
 def test_a_migration_behind_pgbouncer_waits_for_another(url):

@@ -44,7 +44,7 @@ class TestStore:
         write(store, received(100, 2, client_id="c0"))
         found = store.backlogs(0, clients)
         assert found == {client_id: store.backlog(0, client_id) for client_id in clients}
-        assert [one.offset for one in found[clients[-1]].messages] == [1, 32, 63, 94]
+        assert [message.offset for message in found[clients[-1]].messages] == [1, 32, 63, 94]
         assert (found["c0"].received, found["c1"].received, found["c35"].messages) == ({2}, set(), [])
 
     @pytest.mark.integration
@@ -67,13 +67,13 @@ class TestStore:
         assert packet_id(places[1]) > packet_id(places[2])
 
     def test_the_longest_client_ids(self, store: Store) -> None:
-        one, other = (random.Random(0).randbytes(32_767).hex() + last for last in "ab")
-        write(store, message(0, one), message(1, one), message(2, one), message(3, other))
-        write(store, acked(4, 0, client_id=one), received(5, 1, client_id=one))
-        assert (offsets(store, one), offsets(store, other)) == ([2], [3])
-        assert store.waiting(0, one) == WaitingCounts(1, 1, 6)
+        first, other = (random.Random(0).randbytes(32_767).hex() + last for last in "ab")
+        write(store, message(0, first), message(1, first), message(2, first), message(3, other))
+        write(store, acked(4, 0, client_id=first), received(5, 1, client_id=first))
+        assert (offsets(store, first), offsets(store, other)) == ([2], [3])
+        assert store.waiting(0, first) == WaitingCounts(1, 1, 6)
         assert list(split_repeats(store.partition_position(0).repeats)[1]) == [other]
-        write(store, cleared(6, one))
+        write(store, cleared(6, first))
         assert store.counts() == StoreCounts(1, 1, 0)
 
     def test_releasing_deletes_ahead_of_the_position(self, store: Store) -> None:
@@ -121,7 +121,7 @@ class TestStore:
         write(store, *(message(place) for place in range(10, 20)))
         assert drop(store) == 10
         backlog = store.backlog(0, "a")
-        assert [one.offset for one in backlog.messages] == [17, 18, 19]
+        assert [message.offset for message in backlog.messages] == [17, 18, 19]
         assert backlog.received == {0}, "a mark never goes by the limit: the client waits for its PUBREL"
         assert store.counts() == StoreCounts(2, 4, 11)
 
@@ -243,7 +243,7 @@ class TestStore:
         while not done.is_set():
             backlog = store.backlog(0, "a")
             assert backlog.position is not None
-            assert [one.offset for one in backlog.messages] == [backlog.position.next_offset - 1]
+            assert [message.offset for message in backlog.messages] == [backlog.position.next_offset - 1]
             position = store.partition_position(0)
             assert position is not None
             assert Repeats.from_json(position.repeats).is_repeat(0, position.next_offset - 1, "a", "f")

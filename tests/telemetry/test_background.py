@@ -110,7 +110,7 @@ async def test_a_batch_outlives_an_item_that_fails_unexpectedly():
     asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
 
     async def work(batch):
-        served.put_nowait([1 // one for one in batch])
+        served.put_nowait([1 // record for record in batch])
 
     batches = RetriedBatches(work, lambda _: True, (OSError,), "%d numbers")
     batches.add(0)

@@ -60,8 +60,8 @@ def test_an_idle_connection_blocks_no_request() -> None:
         host, port = scrape.url.removeprefix("http://").split(":")
         silent = [socket.create_connection((host, int(port)), 60) for _ in range(5)]
         assert scrape.ready()[0] == 200
-        for one in silent:
-            one.close()
+        for connection in silent:
+            connection.close()
 
 
 def test_an_address_in_use_is_named() -> None:

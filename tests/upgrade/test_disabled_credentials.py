@@ -51,7 +51,7 @@ def test_it_accepts_no_password_and_grants_no_rights(tmp_path):
                 (False, "Failure Failure 0 1 ((), ())"),
                 (True, "Success Success 2 1 (None, None)"),
             ):
-                for one in stored.list():
-                    stored.set_enabled(one.name, is_enabled)
+                for credentials in stored.list():
+                    stored.set_enabled(credentials.name, is_enabled)
                 print(file=gateway.stdin, flush=True)
                 assert gateway.stdout.readline().strip() == seen

@@ -102,7 +102,9 @@ class Traffic:
     async def subscribe(self, address, client_id, filter):
         received, granted = self.received.setdefault(client_id, []), []
         client = self._stack.enter_context(persistent_client(address, client_id))
-        client.on_message = lambda _client, _data, one: received.append((one.topic, one.payload.decode()))
+        client.on_message = lambda _client, _data, message: received.append(
+            (message.topic, message.payload.decode())
+        )
         client.on_subscribe = lambda *_: granted.append(True)
         client.subscribe(filter, 2)
         await eventually(lambda: granted, f"the SUBACK of {client_id}")
@@ -180,7 +182,7 @@ def has_carried_will(kafka):
 def listed_kinds(kafka):
     """The last headers' names of the list records in one partition."""
     records = RangeReader(kafka).records(TOPICS.persisted, 0, 0, Offsets(kafka).end(TOPICS.persisted, 0))
-    return {one.headers()[-1][0] for one in records if len(clients_of(one.key().decode())) > 1}
+    return {record.headers()[-1][0] for record in records if len(clients_of(record.key().decode())) > 1}
 
 
 @pytest.mark.parametrize("commit", [LATEST, pytest.param(FIFTH, marks=pytest.mark.long)])

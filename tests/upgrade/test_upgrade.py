@@ -76,7 +76,8 @@ async def test_upgrade_from_the_first_release(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "commit", [LATEST, *(pytest.param(one, marks=pytest.mark.long) for one in (FIFTH, FOURTH, SECOND))]
+    "commit",
+    [LATEST, *(pytest.param(release, marks=pytest.mark.long) for release in (FIFTH, FOURTH, SECOND))],
 )
 async def test_a_stopped_stack_continues_with_its_sql_stores(tmp_path, commit):
     async with used_stack(Release(commit, tmp_path / "release", SETTINGS), tmp_path) as (_, open_deliveries):

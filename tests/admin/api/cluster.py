@@ -120,8 +120,8 @@ class FakeCluster:
 
     def subscribe(self, client_id: str, *subscriptions: Subscription) -> None:
         """A connected client has subscribed."""
-        for one in subscriptions:
-            self._subscribed(client_id, "gw1", one, NODE_KIND)
+        for subscription in subscriptions:
+            self._subscribed(client_id, "gw1", subscription, NODE_KIND)
 
     def retain(self, record: PublishRecord, headers: Sequence[tuple[str, bytes]] | None = None) -> None:
         """A message is retained, or with an empty payload deleted."""
@@ -225,18 +225,20 @@ class FakeCluster:
 
     def _change(self, wanted: ChangeWanted) -> CommandAnswer:
         """Act as the connection's gateway."""
-        for one in wanted.subscriptions:
-            self._subscribed(wanted.client_id, "gw1", one, NODE_KIND)
-        reasons = [one.qos for one in wanted.subscriptions]
+        for subscription in wanted.subscriptions:
+            self._subscribed(wanted.client_id, "gw1", subscription, NODE_KIND)
+        reasons = [subscription.qos for subscription in wanted.subscriptions]
         for filter in wanted.filters:
             is_there = self.view.subscriptions.get(wanted.client_id, filter) is not None
             reasons.append(0x00 if is_there else 0x11)
             self._unsubscribed(wanted.client_id, filter)
         return CommandAnswer(wanted.command, DONE, tuple(reasons))
 
-    def _subscribed(self, client_id: str, node: str, one: Subscription, kind: str = DEVICE_KIND) -> None:
-        record = record_of(client_id, node, one, kind)
-        key = subscription_record.encode_key(client_id, one.filter)
+    def _subscribed(
+        self, client_id: str, node: str, subscription: Subscription, kind: str = DEVICE_KIND
+    ) -> None:
+        record = record_of(client_id, node, subscription, kind)
+        key = subscription_record.encode_key(client_id, subscription.filter)
         self.view.subscriptions.take(key, subscription_record.encode_value(record))
 
     def _unsubscribed(self, client_id: str, filter: str) -> None:

@@ -38,7 +38,7 @@ def test_logins_and_changes_are_listed_without_secrets(admin, nobody):
         assert nobody.post("/session", json={"name": user, "password": password}).status_code == 401
 
     listed = trail(admin)
-    assert [(one["user"], one["action"]) for one in reversed(listed["items"])] == [
+    assert [(entry["user"], entry["action"]) for entry in reversed(listed["items"])] == [
         ("administrator", "login"),
         ("administrator", "POST /users"),
         ("administrator", "PATCH /users/{name}"),
@@ -62,24 +62,24 @@ def test_every_route_records_its_change_and_makes_none_in_a_dry_run(
             fakes.kafka.there,
             kafka_writes.mock_calls,
         )
-        return list(dump_rows(services.database)), [len(one) for one in sent]
+        return list(dump_rows(services.database)), [len(request) for request in sent]
 
     routes = {route for route in operations(admin.app) if not route.startswith("GET")}
-    assert routes - ALIASES == {one.route for one in EXAMPLES}
-    for one in EXAMPLES:
+    assert routes - ALIASES == {example.route for example in EXAMPLES}
+    for example in EXAMPLES:
         before, count = state(), services.audit.count()
-        dry = one.send(admin, dry_run=True)
-        assert dry.status_code == (200 if one.route == "POST /credentials/import" else 422), one
-        assert state() == before, one
+        dry = example.send(admin, dry_run=True)
+        assert dry.status_code == (200 if example.route == "POST /credentials/import" else 422), example
+        assert state() == before, example
 
-        answer = one.send(admin, name="forged", summary="forged")
-        assert answer.is_success, (one, answer.text)
-        if one.says is None:
-            assert state() == before, one
+        answer = example.send(admin, name="forged", summary="forged")
+        assert answer.is_success, (example, answer.text)
+        if example.says is None:
+            assert state() == before, example
             continue
         entries = list(services.audit.entries(limit=services.audit.count() - count))
-        assert any(one.says in entry.summary for entry in entries), (one, entries)
-        action = "login" if one.route == "POST /session" else one.route
+        assert any(example.says in entry.summary for entry in entries), (example, entries)
+        action = "login" if example.route == "POST /session" else example.route
         assert {(entry.user, entry.action) for entry in entries} == {("administrator", action)}
         if action == "login":
             admin.headers[CSRF_HEADER] = answer.json()["csrf_token"]
@@ -92,7 +92,7 @@ def test_a_failed_request_is_recorded_only_if_it_may_take_effect(admin, cluster)
     assert admin.delete("/client/subscriptions?client_id=c1&filter=none").status_code == 404
     cluster.is_silent = True
     assert admin.delete("/client?client_id=c1").status_code == 504
-    assert [one["summary"] for one in trail(admin)["items"]] == [
+    assert [entry["summary"] for entry in trail(admin)["items"]] == [
         "Not confirmed: Cleared the session of c1",
         "Logged in",
     ]
@@ -103,7 +103,7 @@ def test_concurrent_changes_keep_their_users(log_in, services):
     with ThreadPoolExecutor(6) as pool:
         for number, role in enumerate([*UserRole] * 4):
             pool.submit(clients[role].post, "/tokens", json={"name": f"t{number}"})
-    assert [one.user == one.details["user"] for one in services.audit.entries("/tokens")] == [True] * 12
+    assert [entry.user == entry.details["user"] for entry in services.audit.entries("/tokens")] == [True] * 12
 
 
 def test_only_the_secret_parts_of_urls_are_removed(services):
@@ -115,7 +115,7 @@ def test_only_the_secret_parts_of_urls_are_removed(services):
         "a" * 1_000_000: "a" * 999 + "…",
     }
     services.audit.record("ann", "cli", "host", "blocked add", {"reasons": list(kept)})
-    assert [one.details["reasons"] for one in services.audit.entries()] == [list(kept.values())]
+    assert [entry.details["reasons"] for entry in services.audit.entries()] == [list(kept.values())]
 
 
 def test_an_entry_of_an_earlier_release_is_listed_and_found(admin, services):
@@ -139,7 +139,7 @@ def test_entries_expire_after_their_writers_retention(services, monkeypatch):
         monkeypatch.setattr(type(database), "now_ms", lambda _, day=day: now_ms + day * 86_400_000)
         AuditTrail(database, 1).record("ann", "cli", "host", "later", {})
     monkeypatch.undo()
-    found = [(one.action, one.details) for one in services.audit.entries()]
+    found = [(entry.action, entry.details) for entry in services.audit.entries()]
     assert found == [("later", {}), ("later", {}), ("kept 30", {"url": "redis://h/0"})]
 
 

@@ -18,7 +18,7 @@ SECRET = "s" * 40
 def test_provider_lifecycle(admin: TestClient, services: Services) -> None:
     shown = admin.get("/authentication").json()
     assert (shown["providers"], shown["nodes"]) == (None, [])
-    assert [one["name"] for one in shown["available"]] == [
+    assert [provider["name"] for provider in shown["available"]] == [
         "basic",
         "x509",
         "jwt",
@@ -35,7 +35,7 @@ def test_provider_lifecycle(admin: TestClient, services: Services) -> None:
     )  # fmt: skip
     ordered = admin.put("/authentication/order", json={"providers": ["jwt", "basic"]}).json()
     assert ordered["providers"] == ["jwt", "basic"]
-    assert {one["name"]: one["position"] for one in ordered["available"] if one["is_enabled"]} == {
+    assert {provider["name"]: provider["position"] for provider in ordered["available"] if provider["is_enabled"]} == {
         "jwt": 0, "basic": 1,
     }  # fmt: skip
     assert services.providers.choices().of("jwt")["secret"] == SECRET

@@ -34,7 +34,7 @@ def test_unauthorized_clients(admin: TestClient, services: Services) -> None:
     )
     listed = admin.get("/unauthorized", params={"limit": 2}).json()
     assert listed["total"] == 3
-    assert [one["client_id"] for one in listed["items"]] == ["c0", "c1"]
+    assert [block["client_id"] for block in listed["items"]] == ["c0", "c1"]
     assert admin.delete("/unauthorized", params={"client_id": "c1"}).json() == {"removed": 1}
     assert admin.delete("/unauthorized", params={"client_id": "c1"}).status_code == 404
     assert admin.delete("/unauthorized").json() == {"removed": 2}

@@ -22,7 +22,7 @@ STRANGE = "a/ü#+ ?&=%2F\\"
 
 
 def ids(answer: Any) -> list[str]:
-    return [one["client_id"] for one in answer.json()["items"]]
+    return [client["client_id"] for client in answer.json()["items"]]
 
 
 @pytest.fixture
@@ -86,7 +86,7 @@ def test_the_list_reflects_session_records(admin: TestClient) -> None:
 
 def test_client_details(admin: TestClient, some: FakeCluster) -> None:
     shown = admin.get("/client", params={"client_id": "Dev-2"}).json()
-    assert [one["filter"] for one in shown["subscriptions"]] == ["$share/g/b/#", "a/+"]
+    assert [subscription["filter"] for subscription in shown["subscriptions"]] == ["$share/g/b/#", "a/+"]
     assert shown["messages"] is None
     assert "Connected to gw2 from 192.0.2.7 for" in shown["explanation"]
     away = admin.get("/client", params={"client_id": "dev-3"}).json()
@@ -208,7 +208,7 @@ def test_all_subscriptions(admin: TestClient, some: FakeCluster) -> None:
     some.subscribe("dev-1", Subscription("a/1"))
     for asked, found in SUBSCRIPTIONS:
         answer = admin.get("/subscriptions", params=asked).json()
-        assert [one["filter"] for one in answer["items"]] == found, asked
+        assert [client["filter"] for client in answer["items"]] == found, asked
         assert answer["total"] == len(found)
     assert admin.get("/subscriptions", params={"topic": "a/+"}).status_code == 422
 
@@ -221,10 +221,10 @@ def test_share_groups(admin: TestClient, some: FakeCluster) -> None:
 
     def groups(**asked: object) -> list[tuple[str, str, int, int]]:
         found = admin.get("/share-groups", params=asked).json()["items"]
-        return [(one["group"], one["filter"], one["members"], one["online_members"]) for one in found]
+        return [(item["group"], item["filter"], item["members"], item["online_members"]) for item in found]
 
     assert groups(search="JOBS") == [("$queue", "jobs", 1, 1), ("w", "jobs", 3, 3), ("w", "jobs/+", 1, 1)]
-    assert [one[:2] for one in groups(offset=1, limit=2)] == [("g", "b/#"), ("w", "jobs")]
+    assert [group[:2] for group in groups(offset=1, limit=2)] == [("g", "b/#"), ("w", "jobs")]
 
 
 def test_commands_retry_for_a_reconnecting_client(admin: TestClient, some: FakeCluster) -> None:

@@ -107,7 +107,7 @@ def test_sinks(admin, fakes):
 def test_routers(admin, fakes):
     fakes.states.say(ACTIVE, STANDBY)
     listed = admin.get("/routers").json()
-    assert [(one["router_id"], one["is_active"]) for one in listed] == [("east", True), ("west", False)]
+    assert [(node["router_id"], node["is_active"]) for node in listed] == [("east", True), ("west", False)]
     assert admin.get("/router").json()["router_id"] == "east"
     assert admin.delete("/routers/other").status_code == 404
     assert admin.delete("/routers/west").status_code == 409
@@ -121,7 +121,7 @@ def test_nodes(admin: TestClient, fakes: FakeParts) -> None:
     fakes.states.clock.now += 60
     fakes.states.say(GATEWAY)
     listed = admin.get("/nodes").json()
-    assert [(one["node"], one["state"], one["seen_ms_ago"]) for one in listed] == [
+    assert [(node["node"], node["state"], node["seen_ms_ago"]) for node in listed] == [
         ("gw1", "living", 0), ("gw2", "silent", 60_000),
     ]  # fmt: skip
     assert listed[0]["router"]["latency_ms"] == {"last": 1.0, "p50": 2.0, "p99": 3.0, "probes": 4}
@@ -131,7 +131,7 @@ def test_nodes(admin: TestClient, fakes: FakeParts) -> None:
     assert admin.delete("/nodes/gw1").status_code == 409
     assert admin.delete("/nodes/gw2").status_code == 204
     assert fakes.states.forgotten == [b"gateway/gw2"]
-    assert [one["node"] for one in admin.get("/nodes").json()] == ["gw1"]
+    assert [node["node"] for node in admin.get("/nodes").json()] == ["gw1"]
 
 
 def test_router(admin: TestClient, fakes: FakeParts) -> None:
@@ -169,7 +169,7 @@ def test_kafka_topics(admin: TestClient, fakes: FakeParts) -> None:
         }
     ]}  # fmt: skip
     everything = admin.get("/kafka/topics", params={"limit": 1000}).json()
-    by_name = {one["name"]: one for one in everything["items"]}
+    by_name = {topic["name"]: topic for topic in everything["items"]}
     assert "elsewhere" not in by_name
     assert by_name["tbmq.msg.app.billing"]["role"] == "application"
     missing = by_name["tbmq.msg.downlink.basic.gw2"]
@@ -179,7 +179,7 @@ def test_kafka_topics(admin: TestClient, fakes: FakeParts) -> None:
     assert by_name["tbmq.msg.delayed"]["differences"] == []
     assert everything["total"] == len(by_name)
     paged = admin.get("/kafka/topics", params={"offset": 3, "limit": 2}).json()
-    assert [one["name"] for one in paged["items"]] == sorted(by_name)[3:5]
+    assert [topic["name"] for topic in paged["items"]] == sorted(by_name)[3:5]
 
 
 def test_consumer_groups_and_their_lag(admin: TestClient, fakes: FakeParts) -> None:
@@ -192,7 +192,7 @@ def test_consumer_groups_and_their_lag(admin: TestClient, fakes: FakeParts) -> N
     fakes.kafka.bounds_of = {
         (REQUESTS, 0): (0, 9), ("tbmq.msg.all", 0): (0, 100), ("tbmq.msg.all", 1): (0, 100),
     }  # fmt: skip
-    by_name = {one["name"]: one for one in admin.get("/kafka/groups").json()["items"]}
+    by_name = {group["name"]: group for group in admin.get("/kafka/groups").json()["items"]}
     assert by_name["sluicemq-sessions"] == {
         "name": "sluicemq-sessions", "kind": "sessions", "state": "Stable", "members": ["gw1"], "lag": 2,
         "partitions": [{"topic": REQUESTS, "partition": 0, "offset": 7, "end": 9, "lag": 2}],
@@ -201,7 +201,10 @@ def test_consumer_groups_and_their_lag(admin: TestClient, fakes: FakeParts) -> N
     assert (by_name["somebody"]["kind"], by_name["somebody"]["members"]) == ("other", ["gw1:b1"])
     router = by_name["router"]
     assert (router["members"], router["lag"], router["state"]) == (None, 5, "running")
-    assert [(one["offset"], one["lag"]) for one in router["partitions"]] == [(95, 5), (100, 0)]
+    assert [(partition["offset"], partition["lag"]) for partition in router["partitions"]] == [
+        (95, 5),
+        (100, 0),
+    ]
     assert by_name["sink of statistics"]["lag"] == 0
     assert admin.get("/kafka/groups", params={"search": "somebody"}).json()["total"] == 1
 

@@ -97,7 +97,7 @@ def test_pages_and_search(admin: TestClient) -> None:
     assert (answer.json()["added"], answer.json()["replaced"]) == (30, 0)
     found = admin.get("/credentials", params={"search": "uSER2", "offset": 1, "limit": 3}).json()
     assert found["total"] == 11
-    assert [one["name"] for one in found["items"]] == ["n20", "n21", "n22"]
+    assert [credentials["name"] for credentials in found["items"]] == ["n20", "n21", "n22"]
     assert admin.get("/credentials", params={"limit": 0}).status_code == 422
 
 

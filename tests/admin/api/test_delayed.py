@@ -17,7 +17,7 @@ def test_pending_messages_are_listed_soonest_first(admin, cluster):
         cluster.delay(topic, id, due_at_ms)
     cluster.view.delayed.take(0, encode_key("a", "4"), None, [])
 
-    assert [one["due_at_ms"] for one in admin.get("/delayed").json()["items"]] == [100, 200, 300]
+    assert [message["due_at_ms"] for message in admin.get("/delayed").json()["items"]] == [100, 200, 300]
     assert admin.get("/delayed?search=a&offset=1").json() == {
         "total": 2,
         "items": [
@@ -45,7 +45,7 @@ def test_a_cancellation_reports_the_outcome(admin, cluster):
 
     cluster.is_silent = True
     assert cancel("unanswered") == 504
-    assert [one["id"] for one in admin.get("/delayed").json()["items"]] == ["unanswered"]
+    assert [message["id"] for message in admin.get("/delayed").json()["items"]] == ["unanswered"]
     cluster.view.delayed.take(0, encode_key("a/b", "unanswered"), None, [CANCELLED])
     assert cancel("unanswered") == 204
 

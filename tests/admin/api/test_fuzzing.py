@@ -70,18 +70,18 @@ def variants(value, more=()):
 def odd_reads(app):
     for route, operation in operations(app).items():
         parameters = operation.get("parameters", []) if route.startswith("GET") else []
-        required = {one["name"]: "1" for one in parameters if one["required"]}
-        for one in parameters:
-            for odd in NUMBERS[1:3] if "'integer'" in str(one["schema"]) else TEXTS[1:]:
-                yield Example(route, None, None, required | {one["name"]: odd})
+        required = {parameter["name"]: "1" for parameter in parameters if parameter["required"]}
+        for parameter in parameters:
+            for odd in NUMBERS[1:3] if "'integer'" in str(parameter["schema"]) else TEXTS[1:]:
+                yield Example(route, None, None, required | {parameter["name"]: odd})
 
 
 def odd_changes():
-    for one in EXAMPLES:
-        yield from (replace(one, parameters=odd) for odd in variants(one.parameters))
-        if isinstance(one.body, dict):
-            yield from (replace(one, body=odd) for odd in variants(one.body, IN_BODIES))
-        yield one  # the next ones build on it
+    for example in EXAMPLES:
+        yield from (replace(example, parameters=odd) for odd in variants(example.parameters))
+        if isinstance(example.body, dict):
+            yield from (replace(example, body=odd) for odd in variants(example.body, IN_BODIES))
+        yield example  # the next ones build on it
     for name, usual in (("http", {"url": "http://127.0.0.1:1"}), ("jwt", {"secret": "s" * 64})):
         for setting, odd in product(SETTINGS[name].model_fields, ("http://[", TEXTS[2], NUMBERS[-1], [{}])):
             yield Example(

@@ -50,10 +50,10 @@ SOUGHT: list[tuple[dict[str, Any], list[str]]] = [
 def test_search_and_filters(admin: TestClient) -> None:
     for asked, found in SOUGHT:
         answer = admin.get("/retained", params=asked).json()
-        assert [one["topic"] for one in answer["items"]] == found, asked
+        assert [message["topic"] for message in answer["items"]] == found, asked
         assert answer["total"] == len(found)
     page = admin.get("/retained", params={"offset": 1, "limit": 2}).json()
-    assert ([one["topic"] for one in page["items"]], page["total"]) == (["a/1", "a/2"], 4)
+    assert ([message["topic"] for message in page["items"]], page["total"]) == (["a/1", "a/2"], 4)
     for wrong in ({"filter": "a/#/b"}, {"filter": "$share/g/a"}, {"sort": "colour"}):
         assert admin.get("/retained", params=wrong).status_code == 422
 

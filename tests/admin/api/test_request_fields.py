@@ -8,7 +8,7 @@ BLOCK = {"subject": "client-id", "value": "pump"}
 def test_ignored_fields_are_named(admin):
     answer = admin.post("/blocked", json=BLOCK | {"pattern": True, "expires_at": "2027-01-01"})
     assert (answer.status_code, answer.headers[IGNORED_HEADER]) == (201, "pattern,expires_at")
-    assert [one.split("'")[1] for one in answer.json()["warnings"]] == ["pattern", "expires_at"]
+    assert [warning.split("'")[1] for warning in answer.json()["warnings"]] == ["pattern", "expires_at"]
     assert "'hours'" in admin.post("/tokens", json={"name": "ci", "hours": 1}).json()["warnings"][0]
     assert admin.patch("/users/first", json={"rôle\n": "viewer"}).headers[IGNORED_HEADER] == "r%C3%B4le%0A"
     assert admin.get("/blocked?q=a&limit=1").headers[IGNORED_HEADER] == "q"

@@ -35,17 +35,17 @@ def test_receivers_groups_and_exclusions_are_listed(
     )
     shown = admin.post("/route-test", json={"topic": "a/b", "qos": 2, "client_id": "c4"}).json()
     assert (shown["topic"], shown["qos"], shown["total"], shown["is_cut"]) == ("a/b", 2, 3, False)
-    by_client = {one["client_id"]: one for one in shown["receivers"]}
-    assert {client: (one["target"], one["qos"]) for client, one in by_client.items()} == {
+    by_client = {receiver["client_id"]: receiver for receiver in shown["receivers"]}
+    assert {client: (receiver["target"], receiver["qos"]) for client, receiver in by_client.items()} == {
         "c1": ("node", 1), "c2": ("persisted", 2),
     }  # fmt: skip
     assert by_client["c1"]["subscription_id"] == 7
     assert by_client["c1"]["kafka_topic"] == "tbmq.msg.downlink.basic.gw1"
     [group] = shown["groups"]
     assert (group["group"], group["strategy"], group["kafka_topic"]) == ("g", "sticky", "tbmq.msg.shared")
-    assert [one["client_id"] for one in group["members"]] == ["c3"]
+    assert [member["client_id"] for member in group["members"]] == ["c3"]
     assert shown["left_out"] == [{"client_id": "c4", "filter": "a/b", "why": "no_local"}]
-    assert [(one["version"], one["end"]) for one in shown["table"]] == [(7, 9), (9, 9)]
+    assert [(row["version"], row["end"]) for row in shown["table"]] == [(7, 9), (9, 9)]
 
 
 @pytest.mark.integration

@@ -37,7 +37,7 @@ def test_reconcile(admin: TestClient, fakes: FakeParts, services: Services, rout
     services.shared.put(SharedSubscription("b/#", 2))
     fakes.kafka.add(KafkaTopic(TOPIC, 5), KafkaTopic("tbmq.msg.app.shared.id-" + "0" * 32, 1))
     differing = admin.get("/shared-subscriptions").json()["items"]
-    assert {one["filter"]: one["difference"] for one in differing} == {
+    assert {difference["filter"]: difference["difference"] for difference in differing} == {
         "a/+": "not in the database", "b/#": "no Kafka topic", None: "not in the database",
     }  # fmt: skip
     assert admin.get("/shared-subscriptions", params={"search": "B/"}).json()["total"] == 1
@@ -45,7 +45,7 @@ def test_reconcile(admin: TestClient, fakes: FakeParts, services: Services, rout
     assert result == {
         "made": ["b/#"], "stored": ["a/+"], "unknown": ["tbmq.msg.app.shared.id-" + "0" * 32],
     }  # fmt: skip
-    assert {one.filter for one in services.shared.list()} == {"a/+", "b/#"}
+    assert {topic.filter for topic in services.shared.list()} == {"a/+", "b/#"}
 
 
 def test_invalid_requests(admin: TestClient, fakes: FakeParts) -> None:

@@ -26,7 +26,9 @@ def write(services, tmp_path):
         services.cluster = cluster
 
         def write(payloads):
-            messages = [ArrivedMessage(n, 7, "a/b", "c1", 1, HEADERS, one) for n, one in enumerate(payloads)]
+            messages = [
+                ArrivedMessage(n, 7, "a/b", "c1", 1, HEADERS, payload) for n, payload in enumerate(payloads)
+            ]
             cluster.sinks.messages().write(0, None, len(messages), messages)
 
         yield write
@@ -43,7 +45,7 @@ def test_a_viewer_reads_every_message_once(log_in, write, monkeypatch):
         query["from_offset"] = page["next_offset"]
 
     assert list(map(len, pages)) == [1_000, 100, 1, 1]
-    assert [one["payload"]["text"].encode() for items in pages for one in items] == payloads
+    assert [message["payload"]["text"].encode() for items in pages for message in items] == payloads
     assert page == {
         "topic": "a/b",
         "first_offset": 1,
@@ -51,12 +53,12 @@ def test_a_viewer_reads_every_message_once(log_in, write, monkeypatch):
         "next_offset": 1_103,
         "items": [],
     }
-    [one] = viewer.get("/stored-messages?topic=a/b&to_offset=6&newest=true&limit=1").json()["items"]
+    [newest] = viewer.get("/stored-messages?topic=a/b&to_offset=6&newest=true&limit=1").json()["items"]
     assert (
-        one.items()
+        newest.items()
         >= {"offset": 5, "published_at_ms": 7, "qos": 1, "retain": True, "client_id": "c1"}.items()
     )
-    assert one["properties"]["content_type"] == "t"
+    assert newest["properties"]["content_type"] == "t"
     assert viewer.get("/stored-messages/topics").json()["items"] == [{"topic": "a/b", "last_offset": 1_102}]
 
 
@@ -65,7 +67,7 @@ def test_no_payload_makes_its_page_unreadable(admin, write):
     payloads += [b"[" * depth + b"]" * depth for depth in (*range(90, 270), 100_000)]
     write(payloads)
     items = admin.get("/stored-messages?topic=a/b&limit=1000").json()["items"]
-    assert [b64decode(one["payload"]["base64"]) for one in items] == payloads
+    assert [b64decode(message["payload"]["base64"]) for message in items] == payloads
     assert not items[payloads.index(b"1e999")]["payload"]["is_json"]  # it would be shown as null
 
 

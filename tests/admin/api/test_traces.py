@@ -45,9 +45,11 @@ def traces(fakes):
 
 def test_a_trace_collects_its_newest_messages_until_it_is_stopped(admin, traces):
     path = f"/traces/{admin.post('/traces', json={'filter': 'a/#'}).json()['id']}"
-    for one in [*(step("received", 1.0, publish=f"p{number}") for number in range(MAX_MESSAGES)), *WAY]:
-        traces[0].pending.put(one)
-    eventually(lambda: any(len(one["steps"]) == len(WAY) for one in admin.get(path).json()["messages"]))
+    for traced in [*(step("received", 1.0, publish=f"p{number}") for number in range(MAX_MESSAGES)), *WAY]:
+        traces[0].pending.put(traced)
+    eventually(
+        lambda: any(len(message["steps"]) == len(WAY) for message in admin.get(path).json()["messages"])
+    )
     messages = admin.get(path).json()["messages"]
     assert len(messages) == MAX_MESSAGES
     assert (messages[0]["topic"], messages[0]["position"]) == ("a/b", "2:17")

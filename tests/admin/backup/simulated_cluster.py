@@ -128,24 +128,26 @@ class SimulatedCluster:
 
     def _take_inbox(self):
         most = self.random.choice((0, 0, 0, 0, 6))
-        for one in self.kafka.consume(intake_group(TOPICS.prefix), TOPICS.inbox, self._any_partition(), most):
-            if one.key() == b"t":
-                self.kafka.produce(TOPICS.publishes, one.value(), b"t", one.headers())
+        for record in self.kafka.consume(
+            intake_group(TOPICS.prefix), TOPICS.inbox, self._any_partition(), most
+        ):
+            if record.key() == b"t":
+                self.kafka.produce(TOPICS.publishes, record.value(), b"t", record.headers())
             else:
-                self.kafka.produce(TOPICS.delayed, one.value(), b"t\0" + one.value(), one.headers())
-                self._delayed.append(one)
+                self.kafka.produce(TOPICS.delayed, record.value(), b"t\0" + record.value(), record.headers())
+                self._delayed.append(record)
 
     def _publish_delayed(self):
         if self._delayed and self.random.random() < 0.15:
-            one = self._delayed.pop(0)
-            self.kafka.produce(TOPICS.delayed, None, b"t\0" + one.value())
-            self.kafka.produce(TOPICS.publishes, one.value(), b"t", one.headers())
+            due = self._delayed.pop(0)
+            self.kafka.produce(TOPICS.delayed, None, b"t\0" + due.value())
+            self.kafka.produce(TOPICS.publishes, due.value(), b"t", due.headers())
 
     def _route(self, partition=None, most=4):
         source = self._any_partition() if partition is None else partition
         records = self.kafka.consume("router", TOPICS.publishes, source, most)
-        for one in records * self.random.choice((1, 1, 2)):  # overlapping generations repeat
-            headers = [*one.headers(), ("topic", b"t"), ("id", b"%d:%d" % (source, one.offset()))]
+        for record in records * self.random.choice((1, 1, 2)):  # overlapping generations repeat
+            headers = [*record.headers(), ("topic", b"t"), ("id", b"%d:%d" % (source, record.offset()))]
             for topic, key, filter in (
                 *(
                     (TOPICS.persisted, key, "t")
@@ -155,7 +157,9 @@ class SimulatedCluster:
                 (TOPICS.shares, DEVICES, DEVICES),
                 (SHARED_TOPIC, str(source), "t"),
             ):
-                self.kafka.produce(topic, one.value(), key.encode(), [*headers, ("filter", filter.encode())])
+                self.kafka.produce(
+                    topic, record.value(), key.encode(), [*headers, ("filter", filter.encode())]
+                )
 
     # coordinators and the sink
 
@@ -163,9 +167,9 @@ class SimulatedCluster:
         if self.is_owner_stalled:
             return
         group = sessions_group(TOPICS.prefix)
-        for one in self.kafka.consume(group, TOPICS.session_requests, self._any_partition(), 8):
-            event = session_event.decode_event(one.value(), one.headers())
-            self._commit(self._owner.apply(one.key().decode(), event, self.now_ms))
+        for record in self.kafka.consume(group, TOPICS.session_requests, self._any_partition(), 8):
+            event = session_event.decode_event(record.value(), record.headers())
+            self._commit(self._owner.apply(record.key().decode(), event, self.now_ms))
         self._commit(self._owner.expire(self.now_ms))
 
     def _return_queue(self):
@@ -180,9 +184,9 @@ class SimulatedCluster:
 
     def _commit(self, effects):
         for returned in (effect for effect in effects if isinstance(effect, Return)):
-            offsets = [one.offset for one in returned.messages]
-            for one in returned.messages:
-                self._return(one)
+            offsets = [message.offset for message in returned.messages]
+            for message in returned.messages:
+                self._return(message)
             if returned.client_type == APPLICATION:
                 self._done[returned.client_id].update(offsets)
             else:
@@ -242,14 +246,16 @@ class SimulatedCluster:
             self.commit_position()
 
     def _dispatch_to_applications(self):
-        online = [one.client_id for one in self._members[APPLICATIONS].values() if one.is_online]
+        online = [member.client_id for member in self._members[APPLICATIONS].values() if member.is_online]
         if not online:
             return
         shared = self.random.choice(self._shared)
         for record in self.kafka.read(SHARED_TOPIC, shared.number, shared.next_offset)[:6]:
-            if one := shared.take(record.offset(), record.value(), record.headers()):
-                headers = shared_record.encode_dispatched(one.headers, one.source, one.offset, APPLICATIONS)
-                self.kafka.produce(TOPICS.application(self.random.choice(online)), one.value, b"", headers)
+            if taken := shared.take(record.offset(), record.value(), record.headers()):
+                headers = shared_record.encode_dispatched(
+                    taken.headers, taken.source, taken.offset, APPLICATIONS
+                )
+                self.kafka.produce(TOPICS.application(self.random.choice(online)), taken.value, b"", headers)
         offsets = self.kafka.committed[consumer_group(TOPICS.prefix, "apps", "t")]
         offsets[SHARED_TOPIC, shared.number] = shared.next_offset, shared.deduplication.to_text()
 
@@ -262,7 +268,7 @@ class SimulatedCluster:
                 with (
                     self.store._writer.begin() as connection
                 ):  # a limit of 1 for members, who lose nothing by it
-                    members = {key: one for key, one in fold.clients.items() if key not in RECEIVERS}
+                    members = {key: changes for key, changes in fold.clients.items() if key not in RECEIVERS}
                     QueueLimit(connection, partition, 1).trim(members, 0)
 
     # clients and their nodes; each `yield` ends a step
@@ -296,12 +302,12 @@ class SimulatedCluster:
             expiry = self.random.choice((NEVER, NEVER, 0, 0, 1))
             way, unsent = self.random.choice(("stay", "decline", "return")), self._queue(client_id)
             if way == "decline":
-                self._send(client_id, SharesDeclined(connection, tuple(one.offset for one in unsent)))
-                self._done[client_id].update(one.offset for one in unsent)
+                self._send(client_id, SharesDeclined(connection, tuple(message.offset for message in unsent)))
+                self._done[client_id].update(message.offset for message in unsent)
                 yield
             elif way == "return":  # as the nodes of release 0.2.0 do
-                for one in unsent:
-                    self._return(one)
+                for message in unsent:
+                    self._return(message)
                 self.moving += 1
                 yield
                 self._finish(client_id, connection, unsent)
@@ -347,7 +353,9 @@ class SimulatedCluster:
     def _acknowledge(self, name, client_id, connection):
         if self.random.random() < 0.3 and (queue := self._queue(client_id)):
             first = queue[0]
-            self._finish(client_id, connection, [one for one in queue if one.headers == first.headers])
+            self._finish(
+                client_id, connection, [message for message in queue if message.headers == first.headers]
+            )
             self.finished[name].add(first.value)
 
     def _return(self, message):
@@ -358,7 +366,7 @@ class SimulatedCluster:
         self.kafka.produce(topic, message.value, message.filter.encode(), headers)
 
     def _finish(self, client_id, connection, messages):
-        offsets = [one.offset for one in messages]
+        offsets = [message.offset for message in messages]
         if TOPICS.application(client_id) in self.kafka.logs:
             done = self._done[client_id]
             done.update(offsets)
@@ -373,7 +381,7 @@ class SimulatedCluster:
     def _queue(self, key, with_done=False):
         if not shared_record.is_group(key) and (topic := TOPICS.application(key)) in self.kafka.logs:
             records, done = self.kafka.read(topic, 0), () if with_done else self._done[key]
-            return [decoded(one, key.encode()) for one in records if one.offset() not in done]
+            return [decoded(record, key.encode()) for record in records if record.offset() not in done]
         partition = partition_of(key.encode(), PARTITIONS)
         changes = self._fold(partition, self._folds[partition]).clients.get(key)
         return list(changes.added.values()) if changes else []
@@ -385,7 +393,7 @@ class SimulatedCluster:
 
     def _records_since(self, key, start):
         records = self.kafka.read(TOPICS.persisted, partition_of(key.encode(), PARTITIONS), start)
-        return [decoded(one) for one in records if one.key() == key.encode()]
+        return [decoded(record) for record in records if record.key() == key.encode()]
 
     def _fold(self, partition, fold):
         for record in self.kafka.read(TOPICS.persisted, partition, fold.next_offset):

@@ -28,7 +28,7 @@ class Partitions:
         log.append(Message(topic, partition, len(log), key, value, list(headers)))
 
     def read(self, topic, partition, start=0, end=None):
-        return [one for one in self.logs[topic][partition][start:end] if one is not None]
+        return [record for record in self.logs[topic][partition][start:end] if record is not None]
 
     def consume(self, group, topic, partition, most):
         """Read and commit a group's next records."""
@@ -39,7 +39,7 @@ class Partitions:
 
     def compact(self, topic, partition):
         log = self.logs[topic][partition]
-        kept = {one.offset(): one for one in last_per_key([self.read(topic, partition)])}
+        kept = {record.offset(): record for record in last_per_key([self.read(topic, partition)])}
         log[:] = map(kept.get, range(len(log)))
 
 
@@ -57,7 +57,7 @@ class Readers:
         return {number: self.end(topic, number) for number in range(len(self._kafka.logs[topic]))}
 
     def ends_of(self, partitions):
-        return {one: self.end(*one) for one in partitions}
+        return {partition: self.end(*partition) for partition in partitions}
 
     def starts(self, topic):
         return dict.fromkeys(self.ends(topic), 0)

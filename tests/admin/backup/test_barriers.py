@@ -74,7 +74,9 @@ def routing(logs, is_written=lambda _topic, _marker: True):
 
     def route():
         with closing(new_consumer(logs.kafka, {"fetch.wait.max.ms": 10})) as consumer:
-            consumer.assign([TopicPartition(logs.topics.publishes, one, 0) for one in range(PARTITIONS)])
+            consumer.assign(
+                [TopicPartition(logs.topics.publishes, partition, 0) for partition in range(PARTITIONS)]
+            )
             while not stopping.is_set():
                 if (marker := consumer.poll(0.05)) is not None:
                     for topic, partition in destinations(logs.topics, marker):

@@ -44,9 +44,11 @@ def changing_session(choose):
             continue
         topic, read = choose.choice(NAMES), max(0, len(versions) - choose.choice((1, 1, 2)))
         routes, headers = versions[read].values(), headers_at(2)
-        if not all(one.qos for one in routes):
+        if not all(route.qos for route in routes):
             headers.append(routes_version_header({0: read}))
-        if name := next((one.filter for one in routes if one.qos and matches(one.filter, topic)), None):
+        if name := next(
+            (route.filter for route in routes if route.qos and matches(route.filter, topic)), None
+        ):
             headers += [("topic", topic.encode()), ("id", b"0:%d" % offset), ("filter", name.encode())]
             queue.append(persisted_record.decode(offset, b"lamp", b"%d" % offset, headers))
             if changes and choose.random() < 0.1:
@@ -76,7 +78,7 @@ def through_backup(session, queue):
 
 def matching(session, topic):
     held = session.subscriptions.items()
-    return {name: local.Subscription.of(one) for name, one in held if matches(name, topic)}
+    return {name: local.Subscription.of(subscription) for name, subscription in held if matches(name, topic)}
 
 
 def sent(session, queue):

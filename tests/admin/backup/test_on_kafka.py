@@ -107,9 +107,9 @@ async def test_open_qos_2_exchanges_keep_their_packet_ids(copying, start, client
         copying.route(copying.source.topics.application(client_id), b"0", "t", payloads)
     async with device(address, client_id, V5, receive_maximum=3) as client:
         done, received, sent = [await client.next() for _ in range(3)]
-        for one in (done, received):
-            client.raw.send(PubRec(one.packet_id))
-            assert await client.next() == PubRel(one.packet_id)
+        for arrivals in (done, received):
+            client.raw.send(PubRec(arrivals.packet_id))
+            assert await client.next() == PubRel(arrivals.packet_id)
         client.raw.send(PubComp(done.packet_id))
         also_sent = await client.next()
         client.raw.send(Publish("own", b"published once", 2, packet_id=77))
@@ -123,8 +123,10 @@ async def test_open_qos_2_exchanges_keep_their_packet_ids(copying, start, client
         release, *again = [await client.next() for _ in range(3)]
         assert release == PubRel(received.packet_id)
         assert again == [replace(sent, dup=True), replace(also_sent, dup=True)]
-        for one in (received, sent, also_sent):
-            client.raw.send(PubComp(one.packet_id) if one is received else PubRec(one.packet_id))
+        for arrivals in (received, sent, also_sent):
+            client.raw.send(
+                PubComp(arrivals.packet_id) if arrivals is received else PubRec(arrivals.packet_id)
+            )
         rest, releases = [], 0
         while len(rest) < 2 or releases < 2:
             if isinstance(packet := await client.next(), PubRel):

@@ -30,7 +30,7 @@ def add(database, name):
 
 
 def names(database):
-    return {one.name for one in StoredCredentials(database).list()}
+    return {credentials.name for credentials in StoredCredentials(database).list()}
 
 
 @pytest.fixture

@@ -73,7 +73,7 @@ def save(simulated, tmp_path, monkeypatch):
 
 def deliveries(backup):
     """By receiver, how often a restored cluster would deliver each payload."""
-    unrouted = [one.payload for part in (folder.INBOX, folder.DELAYED) for one in backup.entries(part)]
+    unrouted = [entry.payload for part in (folder.INBOX, folder.DELAYED) for entry in backup.entries(part)]
     queued, owners = {name: [] for name in RECEIVERS}, []
     for entry in (*backup.entries(folder.GROUPS), *backup.entries(folder.SESSIONS)):
         if isinstance(entry, Group):

@@ -80,8 +80,8 @@ def commands():
     for name in root.list_commands(context):
         command = root.get_command(context, name)
         found |= {
-            f"{name} {child}".strip(): one
-            for child, one in getattr(command, "commands", {"": command}).items()
+            f"{name} {child}".strip(): subcommand
+            for child, subcommand in getattr(command, "commands", {"": command}).items()
         }
     return found
 
@@ -97,12 +97,12 @@ def walk(sluicemq, database, examples):
     trail, known = AuditTrail(database), commands()
     for action, arguments, says in examples:
         before, count = list(dump_rows(database)), trail.count()
-        has_dry_run = any(one.name == "dry_run" for one in known[action].params)
+        has_dry_run = any(parameter.name == "dry_run" for parameter in known[action].params)
         assert sluicemq(f"{action} {arguments} --dry-run").status == (0 if has_dry_run else 2), action
         assert list(dump_rows(database)) == before, action
         sluicemq.works(f"{action} {arguments}", stdin=f"{SECRET}\n")
         entries = list(trail.entries(limit=trail.count() - count))
-        assert any(says in one.summary and one.action == action for one in entries), (action, entries)
+        assert any(says in entry.summary and entry.action == action for entry in entries), (action, entries)
     assert not any(map(trail.count, (SECRET, "$argon2", "$6$")))
 
 
@@ -117,7 +117,9 @@ def test_commands_record_their_changes_to_the_database(sluicemq, database):
     sluicemq.file("passwd", f"bell:$6${'A' * 16}${'A' * 86}==")
     sluicemq.file("rules.csv", "credentials,action,filter", "lamp,publish,b/#")
     sluicemq.file("blocks.csv", "by,value", "client-id,a", "client-id,b")
-    UnauthorizedClients(database).record(Unauthorized(one, "", None, "", database.now_ms()) for one in "ab")
+    UnauthorizedClients(database).record(
+        Unauthorized(letter, "", None, "", database.now_ms()) for letter in "ab"
+    )
     walk(sluicemq, database, ON_THE_DATABASE)
 
 
@@ -158,7 +160,7 @@ def test_changes_are_listed_as_text_and_without_secrets(sluicemq):
     sluicemq.fails("credentials remove nobody", status=1)
 
     listed = [json.loads(line) for line in sluicemq.works("audit list --json").out.splitlines()]
-    assert [(one["action"], one["source"]) for one in listed] == [
+    assert [(entry["action"], entry["source"]) for entry in listed] == [
         ("blocked add", "cli"),
         ("credentials add", "cli"),
     ]

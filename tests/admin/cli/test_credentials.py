@@ -44,11 +44,15 @@ def test_basic(sluicemq: Command) -> None:
         stdin=f"{SECRET}\nmore\n",
     )
     assert added.err == "Added sensor\n"
-    one = stored(sluicemq, "sensor")
-    assert isinstance(one, BasicCredentials)
-    assert is_password(SECRET.encode(), one.password_hash or "")
-    assert (one.client_id, one.username, one.client_type) == ("c", "u", ClientType.APPLICATION)
-    assert one.rules == Rules(("a/${clientid}", "b/.*"), ())
+    credentials = stored(sluicemq, "sensor")
+    assert isinstance(credentials, BasicCredentials)
+    assert is_password(SECRET.encode(), credentials.password_hash or "")
+    assert (credentials.client_id, credentials.username, credentials.client_type) == (
+        "c",
+        "u",
+        ClientType.APPLICATION,
+    )
+    assert credentials.rules == Rules(("a/${clientid}", "b/.*"), ())
     shown = sluicemq.works("credentials", "show", "sensor").out + sluicemq.works("credentials", "list").out
     for text in (
         "sensor",
@@ -87,10 +91,10 @@ def test_x509_and_scram(sluicemq: Command) -> None:
 def test_change_password(sluicemq: Command) -> None:
     sluicemq.works("credentials add a --client-id c --publish x --password-stdin", stdin="first\n")
     sluicemq.works("credentials password a --password-stdin", stdin=f"{SECRET}\r\n")
-    one = stored(sluicemq, "a")
-    assert isinstance(one, BasicCredentials)
-    assert is_password(SECRET.encode(), one.password_hash or "")
-    assert one.rules == Rules(("x",))
+    credentials = stored(sluicemq, "a")
+    assert isinstance(credentials, BasicCredentials)
+    assert is_password(SECRET.encode(), credentials.password_hash or "")
+    assert credentials.rules == Rules(("x",))
     sluicemq.works("credentials add-scram b --username u --password-stdin", stdin="first")
     before = stored(sluicemq, "b")
     sluicemq.works("credentials password b --password-stdin", stdin=SECRET)
@@ -137,9 +141,9 @@ def test_a_password_is_asked_for(sluicemq: Command, monkeypatch: pytest.MonkeyPa
         main()
     assert not ended.value.code
     assert asked == [{"hide_input": True, "confirmation_prompt": True, "err": True}]
-    one = stored(sluicemq, "a")
-    assert isinstance(one, BasicCredentials)
-    assert is_password(SECRET.encode(), one.password_hash or "")
+    credentials = stored(sluicemq, "a")
+    assert isinstance(credentials, BasicCredentials)
+    assert is_password(SECRET.encode(), credentials.password_hash or "")
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from tests.admin.cli.test_main import command
 
 def pages(group, *words):
     yield words, group
-    for name, one in getattr(group, "commands", {}).items():
-        yield from pages(one, *words, name)
+    for name, subcommand in getattr(group, "commands", {}).items():
+        yield from pages(subcommand, *words, name)
 
 
 def shown(*words):
@@ -24,11 +24,11 @@ def shown(*words):
 
 
 def test_every_page_has_its_whole_flags_within_80_columns():
-    for words, one in pages(get_command(app)):
+    for words, page in pages(get_command(app)):
         text = shown(*words)
         assert [line for line in text.splitlines() if len(line) > 80] == []
         flags = {
-            flag for each in one.params if not each.hidden for flag in each.opts if flag.startswith("--")
+            flag for each in page.params if not each.hidden for flag in each.opts if flag.startswith("--")
         }
         assert flags <= set(text.replace(",", " ").split()), words
 

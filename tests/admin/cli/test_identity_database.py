@@ -12,7 +12,7 @@ def test_a_new_database_is_announced_and_a_dry_run_creates_none(sluicemq, tmp_pa
     monkeypatch.chdir(tmp_path)
     line = f"blocked import {sluicemq.file('b.csv', 'value', 'pump-7')} --database sqlite:///identiy.db"
     assert "Would create" in sluicemq.works(f"{line} --dry-run").err
-    assert [one.name for one in tmp_path.iterdir()] == ["b.csv"]
+    assert [file.name for file in tmp_path.iterdir()] == ["b.csv"]
     assert f"Created a new identity database at {tmp_path}/identiy.db" in sluicemq.works(line).err
     assert "Created" not in sluicemq.works(line).err
 

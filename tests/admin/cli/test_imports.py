@@ -46,9 +46,9 @@ def pump(sluicemq):
 def test_saved_forms_read_like_a_clean_file(sluicemq, tmp_path, content):
     (tmp_path / "f").write_bytes(content)
     sluicemq.works(f"credentials import {tmp_path}/f")
-    (one,) = stored(sluicemq)
-    assert (one.name, one.username) == ("boiler", "anna")
-    assert is_password(b"one", one.password_hash)
+    (credentials,) = stored(sluicemq)
+    assert (credentials.name, credentials.username) == ("boiler", "anna")
+    assert is_password(b"one", credentials.password_hash)
 
 
 def test_spaces_around_passwords_are_reported(sluicemq):
@@ -92,7 +92,9 @@ def test_widening_is_reported_and_a_dry_run_stores_nothing(pump, command, text, 
 
 def test_blocked_ignores_spaces_and_letter_case(sluicemq):
     sluicemq.works("blocked import", sluicemq.file("f", "By, Value", "Client ID, pump-7"))
-    assert [(one.subject, one.value) for one in stored(sluicemq, BlockedClients)] == [("client-id", "pump-7")]
+    assert [(block.subject, block.value) for block in stored(sluicemq, BlockedClients)] == [
+        ("client-id", "pump-7")
+    ]
 
 
 def test_a_wildcard_in_a_pattern_gets_a_warning_and_works_in_a_filter(pump):
@@ -117,7 +119,7 @@ def test_extra_columns_are_skipped_only_by_name(sluicemq):
     command += " --ignore-column site_owner"
     assert "'name' is required" in sluicemq.fails(command, file, "--ignore-column=name", status=2)
     assert "line" not in sluicemq.works(command, file).out
-    assert [one.username for one in stored(sluicemq)] == ["anna", "bert"]
+    assert [credentials.username for credentials in stored(sluicemq)] == ["anna", "bert"]
     shifted = sluicemq.file("f", header, "1,a,one,two,anna,one,x")
     assert "cell 7 has no column" in sluicemq.fails(command, shifted, status=2)
 
@@ -147,7 +149,7 @@ def test_the_export_has_no_formulas_and_round_trips(pump, tmp_path):
     pump.works("credentials add-scram s --username s --publish-filter +/a --password-stdin", stdin="pw")
 
     def contents():
-        return [replace(one, id=None, revision=0) for one in stored(pump)]
+        return [replace(credentials, id=None, revision=0) for credentials in stored(pump)]
 
     before, text = contents(), pump.works("credentials export").out
     assert "argon2" not in text

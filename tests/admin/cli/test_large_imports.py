@@ -45,7 +45,7 @@ def test_memory_does_not_hold_the_file(sluicemq, monkeypatch):
     monkeypatch.setattr("admin.cli.listing.MAX_TABLE_ROWS", 5)
     hashed = hash_password(b"p")
     users = (BasicCredentials(name=str(n), username=str(n).ljust(length, "u")) for n in range(count))
-    store(sluicemq, [replace(one, password_hash=hashed) for one in users])
+    store(sluicemq, [replace(user, password_hash=hashed) for user in users])
     sluicemq.works("credentials import", sluicemq.file("f", "name"), "--dry-run")  # loads the modules
     before, file = stored(sluicemq), sluicemq.folder / "all.csv"
     run(f"credentials export {file} --with-hashes")
@@ -53,8 +53,8 @@ def test_memory_does_not_hold_the_file(sluicemq, monkeypatch):
     sluicemq.url += "2"
     for _ in ("adds", "replaces"):
         run(f"credentials import {file} --database {sluicemq.url}")
-    assert [(one.username, one.password_hash) for one in stored(sluicemq)] == [
-        (one.username, hashed) for one in before
+    assert [(credentials.username, credentials.password_hash) for credentials in stored(sluicemq)] == [
+        (credentials.username, hashed) for credentials in before
     ]
 
 

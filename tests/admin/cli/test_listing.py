@@ -34,7 +34,7 @@ def test_a_long_list_has_one_escaped_line_per_entry(many):
 @pytest.mark.integration
 def test_the_search_comes_before_the_limit(many):
     cut = many.works("credentials list --json --search PUMP09 --limit 3")
-    assert [one["name"] for one in objects(cut)] == NAMES[900:903]
+    assert [row["name"] for row in objects(cut)] == NAMES[900:903]
     assert "--limit" in cut.err
     whole = many.works("credentials list --search pump1000/# --limit 1")
     assert (NAMES[-1] in whole.out, NAMES[0] in whole.out, whole.err) == (True, False, "")
@@ -91,7 +91,7 @@ def test_rules(many):
     file = many.file("f", "credentials,action,filter,notes", *rows, f"{NAMES[0]},subscribe,last,")
     many.works("acl import --ignore-column notes", file)
     listed = objects(many.works("acl list --json"))
-    assert [one["rules"]["subscribe"][0] for one in listed] == [f"(?filter){name}/x" for name in NAMES]
+    assert [row["rules"]["subscribe"][0] for row in listed] == [f"(?filter){name}/x" for name in NAMES]
     assert objects(many.works("acl list --json --search LAST --limit 1")) == listed[:1]
 
 

@@ -140,4 +140,4 @@ async def test_a_removed_edges_id_can_be_used_again(start, nodes, cluster):
         await edge.stop()
         await until_it_works(nodes, "remove site")
         await eventually(lambda: uplink not in coordinator.context.topic_cache.names, "the coordinator knows")
-    assert [published(cluster).count(one) for one in (b"first", b"second")] == [20, 40]
+    assert [published(cluster).count(payload) for payload in (b"first", b"second")] == [20, 40]

@@ -68,7 +68,10 @@ def test_topics_are_compared_with_the_database() -> None:
         KafkaTopic(HASHED, 2),
     ]
     stored = [SharedSubscription("both", 3), SharedSubscription("more", 4), SharedSubscription("x_y", 5)]
-    found = {one.filter: (one.partitions, one.difference) for one in compare(NAMES, topics, stored)}
+    found = {
+        difference.filter: (difference.partitions, difference.difference)
+        for difference in compare(NAMES, topics, stored)
+    }
     assert found == {
         "both": (3, ""),
         "more": (6, "4 partitions in the database"),

@@ -111,7 +111,7 @@ def test_the_clients_with_the_most_drops_are_shown_as_text():
 
 def test_the_versions_of_running_components_are_shown() -> None:
     fakes = whole()
-    fakes.states.say(*(replace(one, version="0.2.0") for one in (GATEWAY, fakes.other("gw2"), ROUTER)))
+    fakes.states.say(*(replace(state, version="0.2.0") for state in (GATEWAY, fakes.other("gw2"), ROUTER)))
     assert shown(fakes)[0].startswith("SluiceMQ 0.2.0  2 gateways")
     assert not [line for line in shown(fakes) if line.startswith("version")]
     fakes.states.say(replace(fakes.other("gw2"), version="0.1.0"))
@@ -159,7 +159,7 @@ def test_of_many_nodes_the_coordinators_the_failing_and_the_busiest_are_shown():
 
 
 def test_numbers_are_short() -> None:
-    assert [number(one) for one in (0, 0.25, 9.5, 10, 950.4, 9_999, 12_345, 1_234_567)] == [
+    assert [number(amount) for amount in (0, 0.25, 9.5, 10, 950.4, 9_999, 12_345, 1_234_567)] == [
         "0", "0.2", "9.5", "10", "950", "9999", "12.3 k", "1.23 M",
     ]  # fmt: skip
 
@@ -258,7 +258,10 @@ def test_an_integration_is_shown_until_it_is_forgotten(monkeypatch):
     ]
     fakes.states.say(replace(WEBHOOK, state="stopped"), replace(WEBHOOK, worker="h2\x1b[2J", state="stopped"))
     exit_status, text = run(fakes, monkeypatch, "--json")
-    assert (exit_status, [one["state"] for one in json.loads(text)["overview"]["integrations"]]) == (
+    assert (
+        exit_status,
+        [integration["state"] for integration in json.loads(text)["overview"]["integrations"]],
+    ) == (
         1,
         ["stopped"],
     )
@@ -287,7 +290,7 @@ def test_json(monkeypatch: pytest.MonkeyPatch) -> None:
     found = json.loads(text)
     assert found["overview"]["nodes"]["living"] == 2
     assert found["overview"]["at_ms"] == round(1000 * NOW)
-    assert [one["node"] for one in found["nodes"]] == ["gw1", "gw2"]
+    assert [node["node"] for node in found["nodes"]] == ["gw1", "gw2"]
     assert found["router"]["state"] == "failed"
 
 

@@ -205,7 +205,9 @@ def test_the_clusters_java_options_are_added_and_its_collector_wins(printed, clu
         "spark.driver.extraJavaOptions -Dkrb5=a", "spark.executor.defaultJavaOptions -XX:+UseParallelGC"
     )
     settings = printed("router").settings
-    driver, executor = (settings[f"spark.{one}.extraJavaOptions"].split() for one in ("driver", "executor"))
+    driver, executor = (
+        settings[f"spark.{process}.extraJavaOptions"].split() for process in ("driver", "executor")
+    )
     assert {"-Dkrb5=a", "-XX:+UseSerialGC", "-XX:-DontCompileHugeMethods"} <= set(driver)
     assert "-XX:-DontCompileHugeMethods" in executor
     assert "-XX:+UseSerialGC" not in executor  # a JVM does not start with two collectors

@@ -39,8 +39,8 @@ def test_upgrade_from_topics_with_default_segments(sluicemq, administration, nam
     wait_for_setting(administration, names.removed_applications, "segment.bytes", str(16 << 20))
     sluicemq.works(f"topics check {where}")
     states = administration.states(names).values()
-    compacted = [one for one in states if one.effective["cleanup.policy"] == "compact"]
-    assert max(int(one.effective["segment.bytes"]) for one in compacted) <= 64 << 20
+    compacted = [state for state in states if state.effective["cleanup.policy"] == "compact"]
+    assert max(int(topic.effective["segment.bytes"]) for topic in compacted) <= 64 << 20
 
 
 def test_repair_restores_compaction_but_deletes_nothing_unasked(

@@ -151,7 +151,11 @@ def test_a_clients_subscriptions() -> None:
         put("id", filter)
     put("id", "a", 2)
     put("other", "a")
-    assert [(one.filter, one.qos) for one in view.of_client("id")] == [("a", 2), ("b", 0), ("c", 0)]
+    assert [(subscription.filter, subscription.qos) for subscription in view.of_client("id")] == [
+        ("a", 2),
+        ("b", 0),
+        ("c", 0),
+    ]
     assert (view.count("id"), view.count("other"), view.count("nobody"), len(view)) == (3, 1, 0, 4)
     for filter in ("b", "nothing", "a", "c", "c"):
         end("id", filter)
@@ -218,7 +222,7 @@ def test_subscriptions_are_found_as_a_plain_list_would_find_them(seed):
         held[name] = None if chance.random() < 0.3 else record
         view.take(key, held[name] and subscription_record.encode_value(record))
     records = [record for _, record in sorted(held.items()) if record]
-    assert view.of_client("c") == [one for one in records if one.client_id == "c"]
+    assert view.of_client("c") == [record for record in records if record.client_id == "c"]
     for topic in (levels() for _ in range(100)):
-        expected = [one for one in records if matches(one.filter, topic)]
+        expected = [record for record in records if matches(record.filter, topic)]
         assert view.find(SubscriptionQuery(topic=topic), 0, 10_000) == (len(expected), expected)

@@ -184,7 +184,7 @@ class FakeDeadLetters(DeadLetters):
             )
 
     def _append(self, _writer, batch):
-        self._resent += [one.id for one in batch]
+        self._resent += [record.id for record in batch]
 
 
 class FakeParts:

@@ -51,8 +51,8 @@ def node(name, state=GATEWAY, **fields):
 def warnings(*states, recorded=(), parts=None):
     parts = parts or FakeParts()
     parts.states.say(ROUTER, *states)
-    for one in recorded:
-        parts.states.view.take(*one.encode(), is_new=True)
+    for setting in recorded:
+        parts.states.view.take(*setting.encode(), is_new=True)
     return parts.cluster.overview().warnings
 
 

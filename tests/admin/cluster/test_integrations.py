@@ -59,13 +59,13 @@ CASES = {
 @pytest.mark.parametrize(("steps", "shown", "warning"), CASES.values(), ids=CASES)
 def test_state_and_warning(steps, shown, warning):
     view = after(*steps).states.view
-    [one] = integrations_of(view)
-    assert (one.state, one.worker, one.standbys) == shown
-    assert one.backlog == (WEBHOOK.backlog if one.worker else None)
+    [integration] = integrations_of(view)
+    assert (integration.state, integration.worker, integration.standbys) == shown
+    assert integration.backlog == (WEBHOOK.backlog if integration.worker else None)
     warnings = [problem.text for problem in problems(view) if problem.component == "Integration alarms"]
     assert [warning in text for text in warnings] == ([True] if warning else [])
     [metric] = IntegrationWorkers(view).collect()
-    assert [sample.value == 0 for sample in metric.samples] == [one.state in ("silent", "stopped")]
+    assert [sample.value == 0 for sample in metric.samples] == [integration.state in ("silent", "stopped")]
 
 
 def test_only_old_records_of_replaced_workers_are_deleted():

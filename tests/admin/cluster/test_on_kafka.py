@@ -90,8 +90,8 @@ def test_topics(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) 
     produce(kafka, names.publishes, *((b"a/b", b"x" * 100) for _ in range(5)))
     listed = cluster.topics.names({"gw1": "combined"})
     assert listed == cluster.topics.names({})
-    described = {one.name: one for one in cluster.topics.describe(listed, {"gw1": "combined"})}
-    assert {name: one.differences for name, one in described.items() if one.differences} == {}
+    described = {topic.name: topic for topic in cluster.topics.describe(listed, {"gw1": "combined"})}
+    assert {name: topic.differences for name, topic in described.items() if topic.differences} == {}
     publishes = described[names.publishes]
     assert (publishes.role, publishes.partitions, publishes.records, publishes.replicas) == (
         "publishes",
@@ -102,7 +102,7 @@ def test_topics(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) 
     assert publishes.size_bytes > 500
     assert publishes.retention_ms == 7 * 86_400_000
     assert described[names.states].is_compacted
-    assert {one.role for one in described.values()} >= {"node", "sessions", "states", "historical"}
+    assert {topic.role for topic in described.values()} >= {"node", "sessions", "states", "historical"}
     [missing] = cluster.topics.describe([names.downlink("gw2")], {"gw2": "combined"})
     assert (missing.partitions, missing.differences[0].found) == (0, "missing")
 
@@ -117,12 +117,12 @@ def test_consumer_group_offsets_and_lag(
     consumer.commit(offsets=[place], asynchronous=False)
     consumer.close()
     assert cluster.overview().sessions.total == 12
-    by_name = {one.name: one for one in cluster.readers.describe(cluster.readers.names())}
+    by_name = {group.name: group for group in cluster.readers.describe(cluster.readers.names())}
     sessions = by_name[group]
     assert (sessions.kind, sessions.lag, sessions.members) == ("sessions", 2, [])
-    assert [(one.offset, one.end) for one in sessions.partitions] == [(3, 5)]
+    assert [(partition.offset, partition.end) for partition in sessions.partitions] == [(3, 5)]
     assert by_name["router"].kind == "router"
-    assert {one.lag for one in by_name.values() if one.kind == "sink"} == {0}
+    assert {group.lag for group in by_name.values() if group.kind == "sink"} == {0}
 
 
 @pytest.mark.long

@@ -28,7 +28,10 @@ def ask(
 
 
 def targets(found: RouteTest) -> dict[str, tuple[str, str, int]]:
-    return {one.client_id: (one.target, one.kafka_topic, one.qos) for one in found.receivers}
+    return {
+        receiver.client_id: (receiver.target, receiver.kafka_topic, receiver.qos)
+        for receiver in found.receivers
+    }
 
 
 def test_each_kind_of_subscriber() -> None:
@@ -60,14 +63,15 @@ def test_share_groups() -> None:
     )
     assert (found.receivers, found.total) == ([], 3)
     assert [
-        (one.group, one.filter, one.strategy, one.kafka_topic, len(one.members)) for one in found.groups
+        (group.group, group.filter, group.strategy, group.kafka_topic, len(group.members))
+        for group in found.groups
     ] == [
         ("other", "a/+", "round_robin", "tbmq.msg.shared", 1),
         ("sticky", "a/+", "sticky", "tbmq.msg.app.shared.a.slw", 1),
         ("sticky", "a/+", "sticky", "tbmq.msg.shared", 2),
     ]
     assert found.groups[0].members[0].filter == "$share/other/a/+"
-    assert [one.is_connected for one in found.groups[2].members] == [True, False]
+    assert [member.is_connected for member in found.groups[2].members] == [True, False]
 
 
 def test_excluded_subscribers_have_a_reason() -> None:
@@ -81,7 +85,7 @@ def test_excluded_subscribers_have_a_reason() -> None:
     assert found.left_out == [
         LeftOut("pub", "a/b", "no_local"), LeftOut("away", "a/b", "offline"), LeftOut("later", "a/b", "not_served"),
     ]  # fmt: skip
-    assert [one.client_id for one in found.receivers] == ["away"]
+    assert [receiver.client_id for receiver in found.receivers] == ["away"]
 
 
 def test_a_client_counts_once_and_long_lists_are_truncated() -> None:
@@ -96,7 +100,7 @@ def test_table_membership_is_unknown_while_the_table_lags() -> None:
     found = route_test(
         Message("a/b"), [SubscriptionRecord("c", filters[number], "gw1") for number in (0, 1)], around
     )
-    assert [one.is_in_table for one in found.receivers] == [True, None]
+    assert [receiver.is_in_table for receiver in found.receivers] == [True, None]
     assert found.table == list(around.table)
     unknown = route_test(Message("a/b"), [SubscriptionRecord("c", "#", "gw1")], replace(around, table=()))
     assert unknown.receivers[0].is_in_table is None
@@ -115,9 +119,9 @@ def test_receivers_agree_with_routes(records: Iterable[SubscriptionRecord], qos:
     around = replace(AROUND, is_connected=lambda _: None)
     found = route_test(Message("a/b", qos), records, around)
     listed = [*found.receivers, *(member for group in found.groups for member in group.members)]
-    served = [one for one in records if any(takes(kind, qos) for kind, _ in routes_of(one))]
-    assert sorted((one.client_id, one.filter) for one in listed) == sorted(
-        (one.client_id, one.subscribed_filter) for one in served
+    served = [record for record in records if any(takes(kind, qos) for kind, _ in routes_of(record))]
+    assert sorted((receiver.client_id, receiver.filter) for receiver in listed) == sorted(
+        (receiver.client_id, receiver.subscribed_filter) for receiver in served
     )
     assert len(found.left_out) == len(records) - len(served)
-    assert all(one.qos <= qos for one in listed)
+    assert all(receiver.qos <= qos for receiver in listed)

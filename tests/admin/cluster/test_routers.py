@@ -22,7 +22,9 @@ def shown(states, *reports, after=0):
     states.clock.now += after
     states.say(GATEWAY, *reports)
     found = overview(states.view, None)
-    return {one.router_id: "active" if one.is_active else one.state for one in found.routers}, found.warnings
+    return {
+        router.router_id: "active" if router.is_active else router.state for router in found.routers
+    }, found.warnings
 
 
 def test_a_takeover_after_a_crash(states):

@@ -65,10 +65,10 @@ async def test_nodes_report_the_round_trip_and_stay_ready(cluster, start):
         coordinator, _ = await start("co1", role="coordinator", kafka=relay.bootstrap)
         edge, _ = await start("edge1", role="edge", kafka=relay.bootstrap)
         indicators = [coordinator.indicators, edge.edge.indicators]
-        checks = [Health.of(one.components) for one in indicators]
+        checks = [Health.of(indicator.components) for indicator in indicators]
 
         async def failures():
-            return [found for one in checks if (found := await asyncio.to_thread(one.failures))]
+            return [found for check in checks if (found := await asyncio.to_thread(check.failures))]
 
         def warnings():
             return [text for text in observed.overview().warnings if text.startswith("Kafka is slow")]
@@ -82,7 +82,7 @@ async def test_nodes_report_the_round_trip_and_stay_ready(cluster, start):
                 assert not await failures()
                 assert time.monotonic() < until
                 await asyncio.sleep(0.5)
-            assert all(one.gauges["kafka_round_trip_seconds"]() >= 0.5 for one in indicators)
+            assert all(indicator.gauges["kafka_round_trip_seconds"]() >= 0.5 for indicator in indicators)
             assert [node.state for node in nodes_of(observed.states.view)] == ["living"] * 2
         finally:
             relay.round_trip = 0

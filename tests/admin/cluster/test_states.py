@@ -191,7 +191,7 @@ def test_an_edges_link_is_down_when_it_falls_silent() -> None:
     states.clock.now += 600
     states.say(replace(EDGE, node="edge2", at_ms=round(1000 * states.clock.now)))
     [family] = EdgeLinks(states.view).collect()
-    assert {one.labels["edge"]: one.value for one in family.samples} == {"edge1": 0, "edge2": 1}
+    assert {sample.labels["edge"]: sample.value for sample in family.samples} == {"edge1": 0, "edge2": 1}
 
 
 def test_the_load_ends_although_many_nodes_write_without_a_pause(monkeypatch):

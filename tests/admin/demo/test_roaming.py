@@ -13,7 +13,7 @@ async def test_milestones() -> None:
     await asyncio.sleep(0)
     milestones.update(9)
     await asyncio.sleep(0)
-    assert not any(one.done() for one in waiting)
+    assert not any(future.done() for future in waiting)
     milestones.update(15)
     await waiting[0]
     assert not waiting[1].done()

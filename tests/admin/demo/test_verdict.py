@@ -84,7 +84,7 @@ def test_latency() -> None:
 def test_a_pause_is_kept_apart_from_normal_latency() -> None:
     came = [
         *arrivals()[:6],
-        *(Arrival(one.topic, one.payload, 1, 20 + one.at / 100) for one in arrivals()[6:]),
+        *(Arrival(arrival.topic, arrival.payload, 1, 20 + arrival.at / 100) for arrival in arrivals()[6:]),
     ]
     found = judge("a/b", 1, SENT, came, normal_until=6.0)
     assert (found.holds, found.delivered, found.latency(1.0)) == (True, 10, 0.5)

@@ -87,7 +87,9 @@ async def test_a_stalled_dispatcher_shows_in_the_probe_and_the_state_record(clus
     def is_reported():
         records = reader.latest(topic, 0, 0, offsets.end(topic))
         states = [
-            state_record.decode(one.key(), one.value()) for one in records if one.key() == b"gateway/gw1"
+            state_record.decode(record.key(), record.value())
+            for record in records
+            if record.key() == b"gateway/gw1"
         ]
         return any("injected" in check.reason for state in states for check in state.failing)
 

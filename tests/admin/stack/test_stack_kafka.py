@@ -64,7 +64,9 @@ def test_existing_partition_counts_are_adopted(kafka, unique):
     names, warnings = KafkaTopics(unique("adopt")), []
     existing = StackKafka(KafkaConnection(kafka.bootstrap), names, TopicOverrides(), is_embedded=False)
     with topic_administration(kafka.bootstrap) as administration:
-        administration.create([one for one in names.shared(2, 1, 3, 1, 1, 1) if one.name != names.sessions])
+        administration.create(
+            [topic for topic in names.shared(2, 1, 3, 1, 1, 1) if topic.name != names.sessions]
+        )
         assert existing.prepare_topics(["gw1"], None, warnings.append) == 2
         assert administration.states(names)[names.sessions].partitions == 3
     assert warnings == []

@@ -55,8 +55,8 @@ def test_five_short_runs_with_consecutive_seeds_meet_every_fault(first):
 
 
 def test_a_seed_fixes_the_order():
-    one, again, other = (list(islice(schedule(Options(seed), TARGETS), 24)) for seed in (1, 1, 2))
-    assert one == again != other
+    first, again, other = (list(islice(schedule(Options(seed), TARGETS), 24)) for seed in (1, 1, 2))
+    assert first == again != other
 
 
 def test_named_faults_occur_once_in_order():

@@ -55,7 +55,7 @@ async def inject(deployment, timeline, fault, delivers, patience=60):
     parts.active_router = AsyncMock(return_value="router")
     publishing = asyncio.create_task(publish())
     try:
-        [injection] = [one async for one in Injector(context, deployment, parts, []).run()]
+        [injection] = [failure async for failure in Injector(context, deployment, parts, []).run()]
     finally:
         publishing.cancel()
     [failure] = context.history.failures

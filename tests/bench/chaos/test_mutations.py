@@ -42,11 +42,11 @@ def recorded():
 
 
 def sessions_of(history, names):
-    return [one for one in history.sessions if one.client.startswith(names)]
+    return [candidate for candidate in history.sessions if candidate.client.startswith(names)]
 
 
 def is_calm(history, start, end):
-    return not any(one.reaches(start, end + MARGIN) for one in (*history.failures, *history.offline))
+    return not any(failure.reaches(start, end + MARGIN) for failure in (*history.failures, *history.offline))
 
 
 def is_plain(history, session, arrival):
@@ -58,12 +58,12 @@ def is_plain(history, session, arrival):
         and connection.accepted_at < message.sent_at
         and until < connection.ended_at
         and is_calm(history, message.sent_at, arrival.at)
-        and any(one.acknowledged_at < message.sent_at for one in session.changes)
+        and any(change.acknowledged_at < message.sent_at for change in session.changes)
         and not any(
-            one.filter == session.changes[0].filter
-            and one.qos is None
-            and message.sent_at < one.sent_at < until
-            for one in session.changes
+            change.filter == session.changes[0].filter
+            and change.qos is None
+            and message.sent_at < change.sent_at < until
+            for change in session.changes
         )
     )
 
@@ -72,8 +72,8 @@ def plain_pairs(history, names, qos):
     """Each session with two successive arrivals of its first filter's topics."""
     for session in sessions_of(history, names):
         exact = [session.changes[0].filter] if "changing" in session.client and session.changes else []
-        for topic in exact or sorted({one.topic for one in session.arrivals}):
-            for pair in pairwise(one for one in session.arrivals if one.topic == topic):
+        for topic in exact or sorted({arrival.topic for arrival in session.arrivals}):
+            for pair in pairwise(arrival for arrival in session.arrivals if arrival.topic == topic):
                 first, second = pair
                 is_pair = first.qos == second.qos == qos and first.connection == second.connection
                 if is_pair and not first.retain and not second.retain and is_plain(history, session, first):
@@ -81,7 +81,7 @@ def plain_pairs(history, names, qos):
 
 
 def drop(arrivals, first, _second=None):
-    return [one for one in arrivals if one is not first]
+    return [arrival for arrival in arrivals if arrival is not first]
 
 
 def repeat(arrivals, first, _second=None):
@@ -91,7 +91,7 @@ def repeat(arrivals, first, _second=None):
 
 def swap(arrivals, first, second):
     exchanged = {id(first): replace(second, at=first.at), id(second): replace(first, at=second.at)}
-    return [exchanged.get(id(one), one) for one in arrivals]
+    return [exchanged.get(id(arrival), arrival) for arrival in arrivals]
 
 
 def delay(arrivals, first, second):
@@ -104,12 +104,12 @@ def delay(arrivals, first, second):
 def broken(history, names, session=None, arrivals=None, presence=None):
     """The guarantees that are violated. For speed, only the named clients keep their subscriptions."""
     sessions = [
-        replace(one, arrivals=arrivals)
-        if one is session
-        else one
-        if one.client.startswith(names)
-        else replace(one, changes=[], arrivals=[])
-        for one in history.sessions
+        replace(candidate, arrivals=arrivals)
+        if candidate is session
+        else candidate
+        if candidate.client.startswith(names)
+        else replace(candidate, changes=[], arrivals=[])
+        for candidate in history.sessions
     ]
     verdict = judge(replace(history, sessions=sessions, presence=presence))
     return {guarantee for guarantee, row in verdict.rows.items() if row.violations}
@@ -142,7 +142,7 @@ def test_the_recording_holds_with_faults_and_excuses(recorded):
 def test_a_subscribers_delivery(recorded, names, qos, mutate, guarantees):
     pairs = plain_pairs(recorded, names, qos)
     if qos == 0:  # It is due only 5 s after the next one, and the client must stay until then.
-        pairs = (one for one in pairs if is_plain(recorded, one[0], one[2]))
+        pairs = (pair for pair in pairs if is_plain(recorded, pair[0], pair[2]))
     for session, first, second in some(pairs):
         assert broken(recorded, names, session, mutate(session.arrivals, first, second)) & guarantees, first
 
@@ -154,14 +154,14 @@ def test_a_subscribers_delivery(recorded, names, qos, mutate, guarantees):
 )
 def test_a_groups_delivery(recorded, names, qos, mutate, guarantee):
     members = sessions_of(recorded, names)
-    copies = Counter((one.topic, one.number) for member in members for one in member.arrivals)
+    copies = Counter((arrival.topic, arrival.number) for member in members for arrival in member.arrivals)
     candidates = (
-        (member, one)
+        (member, arrival)
         for member in members
-        for one in member.arrivals
-        if recorded.published[one.topic][one.number].qos == qos
-        and copies[one.topic, one.number] == 1
-        and is_plain(recorded, member, one)
+        for arrival in member.arrivals
+        if recorded.published[arrival.topic][arrival.number].qos == qos
+        and copies[arrival.topic, arrival.number] == 1
+        and is_plain(recorded, member, arrival)
     )
     for member, arrival in some(candidates):
         assert guarantee in broken(recorded, names, member, mutate(member.arrivals, arrival)), arrival
@@ -170,17 +170,24 @@ def test_a_groups_delivery(recorded, names, qos, mutate, guarantee):
 def retained_copies(history):
     """Those of a session's first SUBSCRIBE that a message without RETAIN follows, with that message's arrival."""
     for session in sessions_of(history, READERS):
-        for copy in (one for one in session.arrivals if one.retain):
+        for copy in (arrival for arrival in session.arrivals if arrival.retain):
             messages, subscribe = history.published[copy.topic], session.changes[0]
             after = next(
-                (one for one in session.arrivals if one.topic == copy.topic and one.at > copy.at), None
+                (
+                    arrival
+                    for arrival in session.arrivals
+                    if arrival.topic == copy.topic and arrival.at > copy.at
+                ),
+                None,
             )
             if (
                 after
-                and all(one.sent_at > after.at for one in session.changes[1:])
+                and all(change.sent_at > after.at for change in session.changes[1:])
                 and messages[copy.number].acknowledged_at < subscribe.sent_at
                 and subscribe.acknowledged_at < messages[after.number].sent_at
-                and not any(one.retain and one.sent_at < after.at for one in messages[copy.number + 1 :])
+                and not any(
+                    message.retain and message.sent_at < after.at for message in messages[copy.number + 1 :]
+                )
                 and is_calm(history, subscribe.sent_at, after.at)
             ):
                 yield session, copy, after
@@ -198,21 +205,23 @@ def test_a_retained_copy(recorded, mutate):
 def test_a_will(recorded, mutate):
     [witness] = sessions_of(recorded, "device-wills")
     connections = {
-        (one.will.topic, one.will.number): one
+        (connection.will.topic, connection.will.number): connection
         for session in recorded.sessions
-        for one in session.connections
-        if one.will
+        for connection in session.connections
+        if connection.will
     }
 
     def is_certain(arrival):
-        one = connections[arrival.topic, arrival.number]
-        return recorded.began_at < one.ended_at > one.accepted_at and not any(
-            failure.component == one.node and failure.reaches(one.opened_at, arrival.at)
+        ended = connections[arrival.topic, arrival.number]
+        return recorded.began_at < ended.ended_at > ended.accepted_at and not any(
+            failure.component == ended.node and failure.reaches(ended.opened_at, arrival.at)
             for failure in (*recorded.failures, *recorded.offline)
         )
 
     wills = filter(is_certain, witness.arrivals)
-    pairs = (one for one in pairwise(wills) if one[0].at < connections[one[1].topic, one[1].number].ended_at)
+    pairs = (
+        pair for pair in pairwise(wills) if pair[0].at < connections[pair[1].topic, pair[1].number].ended_at
+    )
     for first, second in some(pairs):
         assert Guarantee.WILLS in broken(
             recorded, witness.client, witness, mutate(witness.arrivals, first, second)
@@ -221,7 +230,7 @@ def test_a_will(recorded, mutate):
 
 @pytest.mark.parametrize("mutate", [drop, repeat, delay])
 def test_a_presence_message(recorded, mutate):
-    by_client = sorted(recorded.presence, key=lambda one: one.change.client_id)
+    by_client = sorted(recorded.presence, key=lambda event: event.change.client_id)
     pairs = (
         (first, second)
         for first, second in pairwise(by_client)

@@ -34,7 +34,9 @@ def inject(tmp_path, monkeypatch):
         history = History(NODES, sessions=[Session("lamp", True, list(connections))])
         with closing(Timeline(tmp_path / "timeline.log", print)) as timeline:
             context = RunContext(Options(faults=["fleet:storm"]), timeline, history)
-            [injection] = [one async for one in Injector(context, Deployment(Mock()), AsyncMock(), []).run()]
+            [injection] = [
+                failure async for failure in Injector(context, Deployment(Mock()), AsyncMock(), []).run()
+            ]
         assert history.failures == []
         assert run_storm.call_args.args[0].ports == [1]
         assert injection.devices_admitted == Options.storm_devices - outcome.missing
@@ -81,5 +83,5 @@ async def test_each_harm_is_a_violation(inject, change, words):
 def test_an_abandoned_connect_at_another_node_may_take_over_the_retry(node, ended_at, dropped):
     abandoned = Connection(node, 10, ended_at=10.1, end=GIVEN_UP)
     retry = Connection("gw1", 10.1, 11, ended_at=ended_at, end=CLOSED)
-    history = History({}, sessions=[Session("c", False, [one]) for one in (abandoned, retry)])
+    history = History({}, sessions=[Session("c", False, [attempt]) for attempt in (abandoned, retry)])
     assert len(list(storm.dropped_clients(history, 5))) == dropped

@@ -114,7 +114,9 @@ def test_a_guarantee_without_a_case_fails_the_run():
     run = Run()
     run.client().receive(0, 1, 2, 3, 4)
     verdict = judge(run.history)
-    assert verdict.violations == [f"{one}: nothing was checked" for one in (RETAINED, WILLS, SESSIONS)]
+    assert verdict.violations == [
+        f"{guarantee}: nothing was checked" for guarantee in (RETAINED, WILLS, SESSIONS)
+    ]
     assert [row.checked.total() for row in verdict.rows.values()] == [10, 6, 4, 5, 5, 0, 0, 0]
 
 
@@ -169,7 +171,7 @@ class TestOneSubscription:
     def test_a_gap_is_certain_but_the_end_is_awaited(self):
         run = Run()
         run.client().receive(0, 2, 3)
-        assert [one[:3] for one in judge(run.history).awaited(600)] == ["t#4"]
+        assert [case[:3] for case in judge(run.history).awaited(600)] == ["t#4"]
         run.history.aborted_at = 600
         assert run.found() == [(LOSS, 1)]
 
@@ -501,7 +503,7 @@ class TestPresence:
     def test_only_a_reconnect_excuses_a_repeat(self, connection, kinds):
         run = self.run("+a -a +b -b +c")
         run.history.presence += [
-            replace(one, at=403, connection=connection) for one in run.history.presence[3:]
+            replace(event, at=403, connection=connection) for event in run.history.presence[3:]
         ]
         assert self.wrong(run) == kinds
 

@@ -15,7 +15,9 @@ def connack(traffic, at):
 
 def connack_after_refusals(traffic, at):
     client = traffic.client("other").leave(100)
-    client.session.connections += [Connection("gw1", one, ended_at=one) for one in range(ASKED_AT, at)]
+    client.session.connections += [
+        Connection("gw1", second, ended_at=second) for second in range(ASKED_AT, at)
+    ]
     client.connect(at).session.connections[-1].opened_at = at - 0.1
 
 
@@ -96,4 +98,4 @@ def test_a_client_that_stays_connected_misses_nothing_although_it_is_counted(nod
     traffic.client().leave(9).connect(27.5).receive(range(4)).receive(range(18, 200), at=70)
     traffic.fail(GATEWAY, node, 28, seconds=40)
     traffic.history.drops = [DropCounts(at, 14, {}) for at in (75, 300)]
-    assert sum("is missing for" in one for one in traffic.violations()) == 14
+    assert sum("is missing for" in violation for violation in traffic.violations()) == 14

@@ -39,7 +39,7 @@ def test_a_publish_is_that_of_the_codec(qos):
 def test_publishes_are_read_back_and_acknowledged(piece):
     payloads = [b"x" * size for size in SIZES]
     data = b"".join(packets.publish("t", payload, 258) for payload in payloads)
-    assert data == b"".join(write_packet(Publish("t", one, 1, packet_id=258), V4) for one in payloads)
+    assert data == b"".join(write_packet(Publish("t", payload, 1, packet_id=258), V4) for payload in payloads)
     read = [packets.read_publish(*packet) for packet in split_in_pieces(packets.split, data, piece)]
     assert read == [(b"t", payload, b"\x40\x02\x01\x02") for payload in payloads]
 

@@ -60,10 +60,10 @@ class Simulation:
         return (self.log[first : first + 4] for first in range(0, len(self.log), 4))
 
     def at(self, _topic, _partition, offsets):
-        return {one.offset(): one for one in self.log if one.offset() in offsets}
+        return {record.offset(): record for record in self.log if record.offset() in offsets}
 
     def prepare(self, messages, _key_of):
-        return [one.payload if self.has_room else None for one in messages]
+        return [message.payload if self.has_room else None for message in messages]
 
     def write(self, _transaction, ready):
         self.published += ready
@@ -94,9 +94,9 @@ class Simulation:
                 self.take_over(is_compacted=False)
                 raise CrashError
 
-        records = [one for one in self.log if one.offset() >= self.state.next_offset][:count]
-        seen = {one.key() for one in self.log if one.offset() < self.state.next_offset}
-        seen |= {one.key() for one in records}
+        records = [record for record in self.log if record.offset() >= self.state.next_offset][:count]
+        seen = {record.key() for record in self.log if record.offset() < self.state.next_offset}
+        seen |= {record.key() for record in records}
         self.in_time |= {key for key in KEYS if encode_cancellation(key) in seen} - set(self.published)
         with patch.multiple(scheduler, epoch_ms=lambda: self.now_ms, _BATCH_MESSAGES=2), suppress(CrashError):
             self.scheduler.process(GroupBatch({0: self.state}, {0: records}, commit))

@@ -79,8 +79,8 @@ async def test_each_delayed_message_is_published_once_on_any_gateway(
         assert (record.properties.published_at_ms or 0) >= began_ms + 1_000
         assert not {"due-at", "packet-id"} & dict(record_headers(message)).keys()
     counted = [gateway.counters for gateway in (first, second)]
-    assert sum(one.delayed_published for one in counted) == 40
-    assert sum(one.delayed_accepted for one in counted) == 40
+    assert sum(counters.delayed_published for counters in counted) == 40
+    assert sum(counters.delayed_accepted for counters in counted) == 40
     peer.client.drop()
 
 

@@ -191,10 +191,14 @@ class Edge:
         self.relay.heartbeat(0)
         self._take([Message(value=value) for value in self.world.consume(self.downlink)])
         appended, self.link.appended = self.link.appended, []
-        assert all(one.connection_id == FakeConnection.id for one in appended)
-        results = [(one, self.result if one.log in self.fenced_logs else Result()) for one in appended]
+        assert all(record.connection_id == FakeConnection.id for record in appended)
+        results = [
+            (record, self.result if record.log in self.fenced_logs else Result()) for record in appended
+        ]
         accepted = [
-            Acknowledgement(one.key, one.value, one.headers) for one, result in results if not result.error
+            Acknowledgement(record.key, record.value, record.headers)
+            for record, result in results
+            if not result.error
         ]
         for merged, _ in LISTS.merge(accepted):
             self.world.append(*merged)

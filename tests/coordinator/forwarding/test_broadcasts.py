@@ -29,7 +29,7 @@ async def drain(edge, clients):
 
 
 def forwarded(edge):
-    return sum(len(one.value) for one in edge.world.written if one.topic == edge.downlink)
+    return sum(len(record.value) for record in edge.world.written if record.topic == edge.downlink)
 
 
 @pytest.mark.integration
@@ -68,7 +68,7 @@ async def test_a_later_message_for_one_client_passes_a_broadcast(world, edge, mo
     own = world.route(1, client_id="bystander")
     await world.run(5)
     assert read(edge, clients.pop("bystander")) == own
-    assert sum(bool(one.core.in_flight) for one in clients.values()) < 5
+    assert sum(bool(client.core.in_flight) for client in clients.values()) < 5
     await world.run(200)
     assert await drain(edge, clients) == [broadcasts] * len(FLEET)
 
@@ -93,5 +93,5 @@ async def test_changing_lists_keep_their_order_among_single_messages(world, monk
         await world.run(chance.choice([0, 1, 1, 2, 20]))
     await world.run(500)
     for buffer in edges[1].devices._buffers.values():
-        assert [one.value for one in buffer.unsent] == expected[buffer.client_id]
+        assert [message.value for message in buffer.unsent] == expected[buffer.client_id]
     assert await drain(edges[0], clients) == list(expected.values())

@@ -47,16 +47,16 @@ async def test_store_then_log_then_live(world, is_local, sunk):
 async def test_another_node_continues_qos_2(world, edge, sunk):
     world.route(6, qos=2)
     await edge.connect(receive_maximum=4)
-    one, two, _, _ = await edge.next()
-    edge.answer(PubRec(one.packet_id), PubRec(two.packet_id))
-    assert await edge.next() == [PubRel(one.packet_id), PubRel(two.packet_id)]
+    first, two, _, _ = await edge.next()
+    edge.answer(PubRec(first.packet_id), PubRec(two.packet_id))
+    assert await edge.next() == [PubRel(first.packet_id), PubRel(two.packet_id)]
     edge.answer(PubComp(two.packet_id))
     sent = await edge.disconnect()
     world.sink(sunk)
     second = Edge(world, "gw2")
     await second.connect(sent)
     release, *again = await second.next()
-    assert release == PubRel(one.packet_id)
+    assert release == PubRel(first.packet_id)
     assert [(p.packet_id, p.payload, p.dup) for p in again] == [
         (packet_id(n), b"%d" % n, n < 5) for n in range(2, 6)
     ]
@@ -279,7 +279,7 @@ async def test_a_load_does_not_hold_acknowledged_messages_while_the_sink_lags(wo
     queued = world.route(2)
     backlog = Backlog("c", world.store.backlog(0, "c"), Room(3_000))
     world._ranges.complete(0, {"c": backlog}, len(world.log))
-    assert [one.value for one in backlog.first_messages()] == queued
+    assert [message.value for message in backlog.first_messages()] == queued
 
 
 async def test_the_confirmation_separates_the_queue_from_later_subscriptions(world, edge):

@@ -39,12 +39,19 @@ def read(edge, client):
 
 def check_budgets(world, edge):
     at_edge = [buffer.unsent for buffer in edge.devices._buffers.values()]
-    attachments = [one for some in world.forwarders[0]._clients.values() for one in some]
-    for queues in (at_edge, [[entry[0] for entry in one._queue.values()] for one in attachments]):
-        largest = max((sum(one.memory_bytes for one in queue) for queue in queues), default=0)
-        distinct = {id(one.value if one.digest else one.headers): one for queue in queues for one in queue}
+    attachments = [attachment for some in world.forwarders[0]._clients.values() for attachment in some]
+    for queues in (
+        at_edge,
+        [[entry[0] for entry in attachment._queue.values()] for attachment in attachments],
+    ):
+        largest = max((sum(message.memory_bytes for message in queue) for queue in queues), default=0)
+        distinct = {
+            id(message.value if message.digest else message.headers): message
+            for queue in queues
+            for message in queue
+        }
         assert (
-            sum(one.memory_bytes for one in distinct.values()) - largest
+            sum(message.memory_bytes for message in distinct.values()) - largest
             <= BUDGET + len(queues) * RESERVED_BYTES
         )
 
@@ -61,8 +68,12 @@ async def test_nothing_is_lost_or_repeated_whatever_is_evicted_trimmed_or_moved(
     def publish(name, count, *, is_connected=True):
         for _ in range(count):
             padding = chance.choice([0, 5_000, LARGE])
-            others = [one for one in expected if one != name and (is_connected or len(expected[one]) < 15)]
-            world.companions = [one for one in others if seed > 2 and chance.random() < 0.3]
+            others = [
+                message
+                for message in expected
+                if message != name and (is_connected or len(expected[message]) < 15)
+            ]
+            world.companions = [attachment for attachment in others if seed > 2 and chance.random() < 0.3]
             payloads = world.route(1, chance.choice([1, 2]), client_id=name, padding=padding)
             for recipient in (name, *world.companions):
                 expected[recipient] += payloads
@@ -102,7 +113,7 @@ async def test_properties_count_towards_a_clients_window(world):
     for number in range(50):
         world.append(b"c", b"%d" % number, [("large", bytes(LARGE)), *message_headers((0, number))])
     await edge.connect(receive_maximum=1)
-    assert sum(len(one.value) for one in world.written if one.topic == edge.downlink) < 4 * LARGE
+    assert sum(len(record.value) for record in world.written if record.topic == edge.downlink) < 4 * LARGE
     assert await edge.drain() == [b"%d" % number for number in range(50)]
 
 
@@ -142,7 +153,7 @@ async def test_clients_that_do_not_read_give_way_and_keep_their_messages(world, 
         while not (payloads := await edge.drain()):
             pass
     assert payloads == expected
-    assert [one.core.state for one in stuck.values()] == [State.CLOSED, State.CONNECTED]
+    assert [attachment.core.state for attachment in stuck.values()] == [State.CLOSED, State.CONNECTED]
     edge.client = stuck["a"]
     await edge.connect(await edge.disconnect(), client_id="a")
     assert await edge.drain() == queued["a"]

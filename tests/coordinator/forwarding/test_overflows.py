@@ -98,7 +98,7 @@ class Client:
             self.acknowledged[payload] += 1
 
     def missing(self, end):
-        return [one for one in self.queued[self.owed_from : end] if one not in self.acknowledged]
+        return [message for message in self.queued[self.owed_from : end] if message not in self.acknowledged]
 
     async def look(self):
         await self.world.run()  # in `INTERVAL`, a forwarder has time for this
@@ -157,7 +157,7 @@ async def test_an_open_exchange_is_released_although_its_message_is_dropped(clie
     await client.connect()
     client.publish(30, 2)
     await client.read(8)
-    open_ids = {one.packet_id for one in await client.edge.next() if isinstance(one, Publish)}
+    open_ids = {message.packet_id for message in await client.edge.next() if isinstance(message, Publish)}
     assert len(open_ids) == 2
     await client.leave()
     client.sent = None if is_lost else client.sent
@@ -169,7 +169,7 @@ async def test_an_open_exchange_is_released_although_its_message_is_dropped(clie
         await client.dropped()
     await client.connect()
     while packets := await client.edge.next():
-        open_ids -= {one.packet_id for one in packets if isinstance(one, PubRel)}
+        open_ids -= {packet.packet_id for packet in packets if isinstance(packet, PubRel)}
         client.acknowledged.update(client.edge.acknowledge(packets))
     assert open_ids == set()
     assert await client.dropped() == lost == 30 - len(client.acknowledged)
@@ -321,7 +321,7 @@ async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed,
         await (client.read(chance.randrange(8)) if visits_left and chance.random() < 0.7 else client.drain())
         await client.leave()
     assert set(client.acknowledged.values()) == {1}
-    assert [one for one in client.acknowledged if one in client.shared] == client.shared
+    assert [message for message in client.acknowledged if message in client.shared] == client.shared
     of_companions = len(world.companions) * max(len(client.plain) - client.limit, 0)
     assert await client.dropped() - of_companions == len(set(client.plain) - client.acknowledged.keys())
     assert client.world.store.overflows(0) == {}

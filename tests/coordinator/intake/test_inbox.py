@@ -66,7 +66,9 @@ async def test_records_get_routes_and_retain_and_invalid_ones_are_skipped(cluste
 
     assert gateway.counters.intake_rejected_records == len(INVALID)
     published = committed(cluster, cluster.topics.publishes)
-    assert sorted((one.topic, one.payload, one.node, list(one.routes)) for one in published) == [
+    assert sorted(
+        (record.topic, record.payload, record.node, list(record.routes)) for record in published
+    ) == [
         ("live/a", b"1", "", [RouteHit("live/+", "gw1")]),
         ("state/a", b"2", "", []),
         ("state/b", b"", "", []),
@@ -104,4 +106,4 @@ async def test_exactly_once_across_an_aborted_transaction_and_a_coordinator_chan
     await processed(second, 1)
 
     for topic in (cluster.topics.publishes, cluster.topics.retained):
-        assert [one.payload for one in committed(cluster, topic) if one.topic == "t"] == [b"1", b"2"]
+        assert [record.payload for record in committed(cluster, topic) if record.topic == "t"] == [b"1", b"2"]

@@ -69,7 +69,7 @@ def topic():
 
 
 def names(effects):
-    return [one.message.topic for one in effects.publishes]
+    return [publish.message.topic for publish in effects.publishes]
 
 
 def ended(node="edge"):
@@ -108,7 +108,9 @@ def test_a_fence_applies_from_its_offset_until_the_edge_confirms_the_end(topic):
     effects = topic.effects()
     assert names(effects) == ["before"]
     assert effects.results == {2: Result(), 3: FENCED, 4: Result()}
-    assert [(one.connection, one.is_lost) for one in effects.disconnects] == [("one", True)]
+    assert [(disconnect.connection, disconnect.is_lost) for disconnect in effects.disconnects] == [
+        ("one", True)
+    ]
     topic.append(Log.SESSION_EVENTS, b"c", ended())
     assert not topic.effects().records
     assert not topic.uplink.state.fenced

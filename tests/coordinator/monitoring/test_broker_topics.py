@@ -60,11 +60,11 @@ class Cluster:
 
     def published(self):
         sent, self._sent[:] = list(self._sent), []
-        for one in sent:
-            assert one.retain
-            self.retain(one.topic, one.payload)
-            one.settle(Result())
-        return {one.topic.removeprefix("$SYS/broker/"): one.payload.decode() for one in sent}
+        for message in sent:
+            assert message.retain
+            self.retain(message.topic, message.payload)
+            message.settle(Result())
+        return {message.topic.removeprefix("$SYS/broker/"): message.payload.decode() for message in sent}
 
 
 @pytest.fixture

@@ -48,7 +48,7 @@ def publication(topic, value=b"", *, retain=False, exchange=0):
 def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
         of=lambda wanted: [
-            RoutesTooLargeError({0: 1}, {0: 0}) if one[0] == "fleet" else ROUTES for one in wanted
+            RoutesTooLargeError({0: 1}, {0: 0}) if asked[0] == "fleet" else ROUTES for asked in wanted
         ],
         subscriptions_read=READ,
         version=(),
@@ -94,7 +94,7 @@ def records(cluster: Cluster, topic: str) -> list[Message]:
 
 def begun_exchanges(cluster):
     found = records(cluster, cluster.topics.session_requests)
-    events = (session_event.decode_event(one.value(), record_headers(one)) for one in found)
+    events = (session_event.decode_event(record.value(), record_headers(record)) for record in found)
     return [event for event in events if isinstance(event, ExchangeBegun)]
 
 
@@ -140,16 +140,18 @@ def test_recovery_finds_exactly_the_logged_exchanges(cluster, producer):
     )
     producer.commit_transaction(30)
     events = [
-        session_event.decode_event(one.value()) for one in records(cluster, cluster.topics.session_requests)
+        session_event.decode_event(record.value())
+        for record in records(cluster, cluster.topics.session_requests)
     ]
     assert events[1::2] == [ExchangeConfirmed("connection", 1), ExchangeConfirmed("connection", 2)]
     source = PARTITIONER.partition(b"t")
-    assert [(one.source_partition, one.floor) for one in events[::2]] == [
+    assert [(event.source_partition, event.floor) for event in events[::2]] == [
         (source, 0),
         (delayed_record.SOURCES + source, 0),
     ]
     logged = [
-        ("c", InboundExchange(one.packet_id, "begun", one.source_partition, one.floor)) for one in events[::2]
+        ("c", InboundExchange(event.packet_id, "begun", event.source_partition, event.floor))
+        for event in events[::2]
     ]
     missing = [
         ("other", InboundExchange(1, "begun", source, 0)),
@@ -167,7 +169,9 @@ def test_recovery_finds_exactly_the_logged_exchanges(cluster, producer):
 def test_format_2_has_one_event_for_the_exchanges_of_a_connection():
     publisher, transaction = batch_publisher(SimpleNamespace(kafka="", topics=KafkaTopics())), Mock()
     publisher._format.sharing = Sharing
-    publisher.write(transaction, publisher.prepare([publication("t", exchange=one) for one in (7, 0, 3)]))
+    publisher.write(
+        transaction, publisher.prepare([publication("t", exchange=packet_id) for packet_id in (7, 0, 3)])
+    )
     written = [call.args for call in transaction.produce.call_args_list]
     [value] = (value for topic, value, *_ in written if topic == KafkaTopics().session_requests)
     assert session_event.decode_event(value) == session_event.ExchangesChanged("connection", (7, 3))
@@ -190,5 +194,5 @@ def test_prepare_rejects_and_postpones_without_side_effects(cluster):
 def test_a_spooled_delay_has_begun_and_passes_the_quota():
     publisher = batch_publisher(SimpleNamespace(kafka="", topics=KafkaTopics()), delayed_max=1)
     spooled = SpooledMessage("$delayed/9/t", b"", 1, False, [("published-at", b"1000")])
-    found = [one.slot.due_header for one in publisher.prepare([spooled, spooled])]
+    found = [prepared.slot.due_header for prepared in publisher.prepare([spooled, spooled])]
     assert found == [delayed_record.due_header(10_000)] * 2

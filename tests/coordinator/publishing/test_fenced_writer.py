@@ -85,7 +85,7 @@ async def test_failed_transactions_are_resolved_and_only_superseded_writes_are_d
     oversize, third = await asyncio.gather(write(bytes(4 << 20)), write(b"3"))
     assert "too large" in oversize.error
 
-    published = [(one.value(), one.offset()) for one in records(cluster, topics.publishes)]
+    published = [(record.value(), record.offset()) for record in records(cluster, topics.publishes)]
     assert published == [(b"1", first.offset), (b"2", second.offset), (b"3", third.offset)]
     assert len(records(cluster, topics.session_requests)) == 2 * len(published)
-    assert [one.key() for one in records(cluster, topics.persisted)] == [b"staying"]
+    assert [record.key() for record in records(cluster, topics.persisted)] == [b"staying"]

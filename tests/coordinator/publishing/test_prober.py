@@ -40,7 +40,12 @@ def test_an_outage_is_logged_once_a_minute_with_its_duration(unsent_records, mon
         loop.time.return_value = second
         tick()
         _, tick = loop.call_later.call_args.args
-    assert [one.args[0] for one in caplog.records if one.name == Prober.__module__] == [10, 70, 130, 190]
+    assert [record.args[0] for record in caplog.records if record.name == Prober.__module__] == [
+        10,
+        70,
+        130,
+        190,
+    ]
 
 
 @pytest.mark.parametrize("cause", ["down", "behind", "slow Kafka"])

@@ -28,13 +28,13 @@ class Coordinator:
         self.services.on_query(RecoverExchanges, self.recovery.recover)
 
     def find(self, begun):
-        names = {one: (one[0], one[1].packet_id) for one in begun}
+        names = {pair: (pair[0], pair[1].packet_id) for pair in begun}
         self.searches.append(sorted(names.values()))
         self.has_started.set()
         assert self.may_finish.wait(TIMEOUT)
         if self.failures:
             raise self.failures.pop()
-        return {one: name for one, name in names.items() if name in PUBLISHED}
+        return {exchange: name for exchange, name in names.items() if name in PUBLISHED}
 
     async def retain(self, found):
         self.retained += found
@@ -49,15 +49,18 @@ async def coordinator():
 
 class Client:
     def __init__(self, services, client_id, *begun, confirmed=()):
-        exchanges = (*map(InboundExchange, begun), *(InboundExchange(one, "confirmed") for one in confirmed))
+        exchanges = (
+            *map(InboundExchange, begun),
+            *(InboundExchange(exchange, "confirmed") for exchange in confirmed),
+        )
         self.answer = asyncio.get_running_loop().create_future()
         self.link = FakeLink(services, node=client_id)
         self.link.ask(RecoverExchanges(client_id, exchanges), self.answer.set_result)
 
     async def confirmed(self):
         exchanges = (await asyncio.wait_for(self.answer, TIMEOUT)).exchanges
-        assert {one.state for one in exchanges} <= {"confirmed"}
-        return [one.packet_id for one in exchanges]
+        assert {exchange.state for exchange in exchanges} <= {"confirmed"}
+        return [exchange.packet_id for exchange in exchanges]
 
 
 async def test_found_exchanges_are_confirmed_and_the_rest_are_dropped(coordinator):
@@ -73,7 +76,7 @@ async def test_queries_during_a_search_share_the_next(coordinator):
     second, gone, third = (Client(coordinator.services, name, 7) for name in "bcd")
     coordinator.services.close("c")
     coordinator.may_finish.set()
-    assert [await one.confirmed() for one in (first, second, third)] == [[1], [7], []]
+    assert [await client.confirmed() for client in (first, second, third)] == [[1], [7], []]
     assert coordinator.searches == [[("a", 1)], [("b", 7), ("d", 7)]]
     assert not gone.answer.done()
 

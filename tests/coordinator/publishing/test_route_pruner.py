@@ -80,7 +80,7 @@ class Cluster:
     def publish(self, coordinator, partition):
         """Overtakes unsent fences, as the producer of a transaction can."""
         log = self.logs[partition]
-        self.expected |= {(partition, len(log), one) for part in self.subscriptions for one in part}
+        self.expected |= {(partition, len(log), version) for part in self.subscriptions for version in part}
         log.append({"routes": [hit.node for hit in coordinator.routes.match("t", 1)]})
 
     def start(self, generation):
@@ -164,7 +164,9 @@ async def test_no_fence_is_written_without_routes_to_prune():
     cluster.subscribe(1)
     cluster.settle(cluster.start(1))
     cluster.settle(cluster.start(2))
-    assert [one["fence"] for one in cluster.logs[0] if "fence" in one] == [b"0,1"] * len(cluster.coordinators)
+    assert [record["fence"] for record in cluster.logs[0] if "fence" in record] == [b"0,1"] * len(
+        cluster.coordinators
+    )
 
 
 async def test_many_routes_are_pruned_over_several_loop_iterations():
@@ -181,7 +183,7 @@ async def test_a_false_answer_cannot_make_a_fence_that_no_table_meets():
     cluster = Cluster()
     cluster.subscribe(0)
     cluster.settle([Task(1, p, 0, 0, [["x"] * 99, []]) for p in PARTITIONS])
-    assert {one["fence"] for one in cluster.logs[0] if "fence" in one} == {b"1,0"}
+    assert {record["fence"] for record in cluster.logs[0] if "fence" in record} == {b"1,0"}
 
 
 @pytest.mark.parametrize("seed", seeds(10))
@@ -203,4 +205,4 @@ async def test_random_stalls_lose_nothing(seed):
         step()
     cluster.settle(cluster.start(9))
     assert not cluster.lost
-    assert not any(one.routes for one in cluster.coordinators)
+    assert not any(coordinator.routes for coordinator in cluster.coordinators)

@@ -44,8 +44,8 @@ class FakeAppender:
 
     def acknowledge(self):
         durable, self.durable = self.durable, []
-        for one in durable:
-            one(None, None)
+        for record in durable:
+            record(None, None)
 
     @property
     def values(self):

@@ -125,19 +125,19 @@ async def start(cluster, monkeypatch):
 async def test_the_gateway_that_wrote_a_stale_record_repairs_the_log(
     cluster: Cluster, start: Starting
 ) -> None:
-    one, other = await start("gw1"), await start("gw2")
+    first, other = await start("gw1"), await start("gw2")
     await other.append(retained("t", 5, node="gw2"), retained("gone", 6, b"", node="gw2"))
-    await one.append(retained("t", 3), retained("gone", 4))
+    await first.append(retained("t", 3), retained("gone", 4))
     await eventually(
         lambda: in_log(cluster, "t") == [(5, False), (3, False), (5, False)], "the log is repaired"
     )
     await eventually(
         lambda: in_log(cluster, "gone") == [(6, True), (4, False), (6, True)], "the log is repaired"
     )
-    for node in (one, other):
+    for node in (first, other):
         await node.caught_up()
         assert (node.held("t"), node.held("gone")) == (5, None)
-    assert (one.counters.retained_put_right, other.counters.retained_put_right) == (2, 0)
+    assert (first.counters.retained_put_right, other.counters.retained_put_right) == (2, 0)
 
 
 async def test_a_gateway_that_starts_repairs_what_it_finds(cluster: Cluster, start: Starting) -> None:

@@ -34,8 +34,8 @@ async def queued(here):
     ],
 )
 async def test_only_a_copy_that_could_overtake_waits(here, held, filter, at_once, later):
-    for one in held:
-        here.local.add(here.client, one, Subscription(1))
+    for copy in held:
+        here.local.add(here.client, copy, Subscription(1))
     await here.begin(filter)
     assert (await queued(here), here.acknowledged) == (at_once, [] if later else ["it"])
     here.coordinator.router.catch_up()

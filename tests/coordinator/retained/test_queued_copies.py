@@ -61,7 +61,7 @@ async def test_copies_in_flight_are_bounded(here, monkeypatch):
 
 
 async def test_all_clients_share_a_bound_that_a_small_copy_passes(here, monkeypatch):
-    monkeypatch.setattr(queued_copies, "copy_bytes", lambda one: 1 << 20 if one.topic == "t/0" else 0)
+    monkeypatch.setattr(queued_copies, "copy_bytes", lambda copy: 1 << 20 if copy.topic == "t/0" else 0)
     for number in range(65):
         filters = (RetainedFilter(0, "t/0" if number < 64 else "t/1", 1),)
         here.link.ask(ReadRetained(number, f"c{number}", filters, is_persistent=True), here.pages.append)

@@ -41,7 +41,7 @@ class Log:
 
     @property
     def used(self):
-        return [one.used for one in self.quota.usage()]
+        return [usage.used for usage in self.quota.usage()]
 
 
 OFFERS = st.tuples(st.sampled_from("abcdef"), st.sampled_from([0, 1_100, 2_500, 6_000]), st.integers(0, 1))

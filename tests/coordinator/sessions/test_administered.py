@@ -89,7 +89,7 @@ class Operator:
     def subscriptions(self, client_id: str) -> list[tuple[str, int, str, str]]:
         with self.cluster.view.reading() as view:
             found = view.subscriptions.of_client(client_id)
-        return [(one.subscribed_filter, one.qos, one.kind, one.node) for one in found]
+        return [(record.subscribed_filter, record.qos, record.kind, record.node) for record in found]
 
 
 @pytest.mark.parametrize("role", ["combined", "edge"])
@@ -99,14 +99,14 @@ async def test_a_session_is_administered_from_connect_to_removal(
 ) -> None:
     if role == "edge":
         await start("co1", role="coordinator")
-    (_, one), (_, other) = await start("gw1", role=role), await start("gw2", role=role)
+    (_, first), (_, other) = await start("gw1", role=role), await start("gw2", role=role)
     operator, cluster, name = Operator(administered), administered, unique("dev/ü")
     assert await operator.do(
         cluster.view.follower.wait_for, lambda: cluster.view.follower.status().state == UP, TIMEOUT
     )
 
     # the session is visible
-    visitor = await Visitor.connect(one, name)
+    visitor = await Visitor.connect(first, name)
     seen = await operator.sees(name, lambda session: session.node == "gw1")
     assert (seen.user_name, seen.address, seen.keep_alive, seen.clean_start) == (
         "ann",
@@ -155,7 +155,7 @@ async def test_a_session_is_administered_from_connect_to_removal(
     )
     with pytest.raises(NotFoundError):
         await operator.do(cluster.clear, name)
-    visitor = await Visitor.connect(one, name)
+    visitor = await Visitor.connect(first, name)
     assert not visitor.client.connected.result().session_present
 
     # so is the retained message

@@ -42,8 +42,8 @@ in_both_roles = pytest.mark.parametrize("two", ["combined", "edge"], indirect=Tr
 async def two(start: Starting, request) -> tuple[MqttAddress, MqttAddress]:
     """A node in the requested role, and a gateway."""
     role = getattr(request, "param", "combined")
-    (_, one), (_, other) = await asyncio.gather(start("gw1", role), start("gw2"))
-    return one, other
+    (_, first), (_, other) = await asyncio.gather(start("gw1", role), start("gw2"))
+    return first, other
 
 
 async def join(

@@ -111,13 +111,15 @@ async def test_late_qos_2_messages_wills_and_tombstones_do_no_harm(
     published, retained = records(cluster, topics.publishes), records(cluster, topics.retained)
     moved = [HELD, bytes(9), b"newer", b"back"]
     expected = {b"gw": moved, b"edge": moved, b"will": [HELD, b"newer", b"back"]}
-    assert {key: [one.value()[:9] for one in published if one.key() == key] for key in expected} == expected
+    assert {
+        key: [record.value()[:9] for record in published if record.key() == key] for key in expected
+    } == expected
     for key in expected:
-        assert [one.value() for one in retained if one.key() == key] == [HELD, b"newer"]
-    assert sorted(one.value() for one in records(cluster, topics.delayed)) == [b"edge", b"gw"]
+        assert [record.value() for record in retained if record.key() == key] == [HELD, b"newer"]
+    assert sorted(record.value() for record in records(cluster, topics.delayed)) == [b"edge", b"gw"]
 
     def latest(topic, key):
-        return [one.value() for one in records(cluster, topic) if one.key() == key][-1]
+        return [record.value() for record in records(cluster, topic) if record.key() == key][-1]
 
     await eventually(lambda: b'"offline"' in latest(topics.sessions, b"gw"), "the connection's end")
     route, deleted = latest(topics.subscriptions, b"gw\0t"), Durable()

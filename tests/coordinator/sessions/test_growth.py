@@ -11,7 +11,7 @@ def test_other_owners_are_asked_only_near_a_limit(monkeypatch):
     found = []
     for own in (Census(1_000, 10), Census(25_000, 10), Census(1_000, 250)):
         counts.update({0: own}, has_events=True)
-        found.append([one.used for one in counts.usage()])
+        found.append([usage.used for usage in counts.usage()])
     assert found == [[4_000, 40], [25_007, 17], [1_007, 257]]
 
 

@@ -489,7 +489,11 @@ def granted_at_last(*events: SessionEvent, is_lost: bool) -> Granted:
     effects: list[Effect] = []
     for event in events:
         effects = owned.apply(ID, event, 0)
-    [granted] = [one.answer for one in effects if isinstance(one, Answer) and isinstance(one.answer, Granted)]
+    [granted] = [
+        effect.answer
+        for effect in effects
+        if isinstance(effect, Answer) and isinstance(effect.answer, Granted)
+    ]
     return granted
 
 

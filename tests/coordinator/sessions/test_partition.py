@@ -37,7 +37,9 @@ HOLDER = ("gw1", "boot")
 
 def decide(owned, *events):
     numbered = enumerate(events, owned.next_offset)
-    return owned.decide([Message(key=b"id", value=encode(one), offset=n) for n, one in numbered], 0, Census())
+    return owned.decide(
+        [Message(key=b"id", value=encode(record), offset=n) for n, record in numbered], 0, Census()
+    )
 
 
 @pytest.fixture
@@ -134,8 +136,11 @@ def test_a_large_loss_lists_its_connections_once_and_spares_those_that_moved(own
 def test_restored_subscriptions_are_decoded_when_their_session_is_used(use, caplog):
     session = session_record.SessionRecord(session_record.OFFLINE, *HOLDER, "c1", 60, 5, DEVICE, 0)
     plain, shared = {Subscription("a", 1), Subscription("b", 2, floors=(7,))}, Subscription("$share/g/a", 1)
-    values = {session_record.subscription_key("id", one.filter): one for one in (*plain, shared)}
-    values = {key: session_record.encode(one) for key, one in (values | {b"id": session}).items()}
+    values = {
+        session_record.subscription_key("id", subscription.filter): subscription
+        for subscription in (*plain, shared)
+    }
+    values = {key: session_record.encode(value) for key, value in (values | {b"id": session}).items()}
     values |= {b"id\0gone": None, b"id\0damaged": b'{"filter":\0}'}
     stored = {KafkaTopics().sessions: [Message(key=key, value=value) for key, value in values.items()]}
     takeover = Mock(
@@ -151,9 +156,9 @@ def test_restored_subscriptions_are_decoded_when_their_session_is_used(use, capl
         assert ownership.repair("id", "a") == [Subscribe("id", "gw1", Subscription("a", 1))]
     elif use == "unsubscribe":
         decide(owned, Unsubscribed("gw1", "c1", ("a",)))
-        assert {one.filter for one in ownership.subscriptions("id")} == {"b", shared.filter}
+        assert {subscription.filter for subscription in ownership.subscriptions("id")} == {"b", shared.filter}
     else:
-        ended = {one.filter for one in ownership.expire(60_000) if isinstance(one, Unsubscribe)}
+        ended = {effect.filter for effect in ownership.expire(60_000) if isinstance(effect, Unsubscribe)}
         assert (ended, ownership.subscriptions("id")) == ({"a", "b", shared.filter}, ())
     assert "Skipping a stored subscription of 'id'" in caplog.text
 
@@ -169,9 +174,9 @@ def test_only_idle_sessions_stay_encoded_and_they_behave_like_the_others(is_reve
         "application": replace(idle, client_type=APPLICATION),
         "connected": replace(idle, state=session_record.CONNECTED),
     }
-    records = {name.encode(): one for name, one in sessions.items()}
+    records = {name.encode(): session for name, session in sessions.items()}
     records[session_record.subscription_key("member", "$share/g/a")] = Subscription("$share/g/a", 1)
-    stored = [Message(key=key, value=session_record.encode(one)) for key, one in records.items()]
+    stored = [Message(key=key, value=session_record.encode(record)) for key, record in records.items()]
 
     def load():
         latest = {KafkaTopics().sessions: stored[:: -1 if is_reversed else 1]}
@@ -181,7 +186,7 @@ def test_only_idle_sessions_stay_encoded_and_they_behave_like_the_others(is_reve
         return OwnedPartition(takeover, KafkaTopics(), Ownership()).ownership
 
     lazy = load()
-    assert [name for name, one in sorted(lazy._sessions._records.items()) if type(one) is bytes] == [
+    assert [name for name, session in sorted(lazy._sessions._records.items()) if type(session) is bytes] == [
         "idle",
         "lasting",
     ]
@@ -217,12 +222,17 @@ def test_deferred_bookkeeping_survives_a_crash_at_any_point(seed):
         effects = decide(owned, *log[owned.next_offset :])
         is_deferred = owned.defer(effects)
         assert is_deferred == bool(committed), "only the CONNECT is awaited"
-        exchanges = {one.packet_id: one.state for one in owned.ownership._inbound["id"].values()}
+        exchanges = {
+            exchange.packet_id: exchange.state for exchange in owned.ownership._inbound["id"].values()
+        }
         assert exchanges == dict.fromkeys(open_ids, "confirmed")
         if not is_deferred or chance.random() < 0.1:
-            for one in owned.to_commit([] if is_deferred else effects):
-                if isinstance(one, Store):
-                    stored[one.key], written = one.record and session_record.encode(one.record), written + 1
+            for effect in owned.to_commit([] if is_deferred else effects):
+                if isinstance(effect, Store):
+                    stored[effect.key], written = (
+                        effect.record and session_record.encode(effect.record),
+                        written + 1,
+                    )
             committed = owned.next_offset
         if chance.random() < 0.1:
             owned = load()

@@ -23,7 +23,7 @@ DELETE = CommandGiven("k", CLEAR)
 
 
 def presence(effects):
-    return [one for one in effects if isinstance(one, PublishPresence)]
+    return [effect for effect in effects if isinstance(effect, PublishPresence)]
 
 
 @pytest.mark.parametrize(
@@ -45,13 +45,13 @@ def presence(effects):
 )
 def test_each_change_has_its_reason_and_the_setting_changes_nothing_else(events, reasons):
     def effects_of(owner):
-        return [one for event in (FIRST, *events) for one in owner.apply("id", event, 0)] + owner.expire(
-            60_000
-        )
+        return [
+            effect for event in (FIRST, *events) for effect in owner.apply("id", event, 0)
+        ] + owner.expire(60_000)
 
     effects = effects_of(Ownership(has_presence=True))
-    assert [one.change.reason for one in presence(effects)] == ["new_session", *reasons.split()]
-    assert effects_of(Ownership()) == [one for one in effects if one not in presence(effects)]
+    assert [change.change.reason for change in presence(effects)] == ["new_session", *reasons.split()]
+    assert effects_of(Ownership()) == [effect for effect in effects if effect not in presence(effects)]
 
 
 def test_a_client_whose_messages_wait_holds_up_no_other():
@@ -60,9 +60,11 @@ def test_a_client_whose_messages_wait_holds_up_no_other():
     def published(effects, *fitting):
         settle = owner.presence.settle
         due = [
-            one.change for one in presence(effects) if settle(one, fits=one.change.client_id in fitting)[0]
+            change.change
+            for change in presence(effects)
+            if settle(change, fits=change.change.client_id in fitting)[0]
         ]
-        return [f"{one.client_id} {one.state}" for one in due]
+        return [f"{effect.client_id} {effect.state}" for effect in due]
 
     for client_id, event in (("x", FIRST), ("x", END), ("y", FIRST), ("y", END), ("y", SECOND)):
         assert not published(owner.apply(client_id, event, 0))
@@ -81,4 +83,4 @@ def test_long_client_ids_of_a_lost_node_are_spread_over_transactions():
         owner.apply(f"{number:65535}", replace(FIRST, connection=str(number)), 0)
     first, second = (presence(owner.lose(("gw1", "boot"), 0)) for _ in range(2))
     assert second
-    assert [one.change.reason for one in first + second] == ["node_lost"] * 200
+    assert [effect.change.reason for effect in first + second] == ["node_lost"] * 200

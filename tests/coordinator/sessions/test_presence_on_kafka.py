@@ -38,7 +38,7 @@ def published(cluster, client_id):
 
 
 def reasons(cluster, client_id):
-    return [json.loads(one.payload)["reason"] for one in published(cluster, client_id)]
+    return [json.loads(message.payload)["reason"] for message in published(cluster, client_id)]
 
 
 @pytest.mark.also_real
@@ -101,8 +101,8 @@ async def test_subscribe_rules_decide_who_gets_presence(start, cluster, tmp_path
     _, address = await start("gw1", presence=True, database=url)
     for name, (_, allowed) in granted.items():
         client = await join(address, name, 600, user_name=name, password=b"right")
-        codes = await client.subscribe(*(Subscription(one, 1) for one in filters))
-        assert codes == tuple(1 if one in allowed else 0x87 for one in filters), name
+        codes = await client.subscribe(*(Subscription(filter, 1) for filter in filters))
+        assert codes == tuple(1 if filter in allowed else 0x87 for filter in filters), name
         await client.disconnect()
     client = await join(address, "secret", user_name="wildcard", password=b"right")
     [online] = await asyncio.to_thread(published, cluster, "secret")

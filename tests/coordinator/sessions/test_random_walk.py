@@ -151,11 +151,11 @@ class BackEnd:
         return self.until_last_grant + since
 
     def check(self, stored: dict[bytes, object]) -> None:
-        changes = self.received + [one for one in stored.values() if isinstance(one, PresenceChange)]
+        changes = self.received + [record for record in stored.values() if isinstance(record, PresenceChange)]
         session = stored.get(ID.encode())
         expected = self.expected(session is not None and session.state == CONNECTED, session is not None)
-        assert [(one.state, one.connection, one.node) for one in changes] == expected
-        sequences = [one.sequence for one in changes]
+        assert [(change.state, change.connection, change.node) for change in changes] == expected
+        sequences = [change.sequence for change in changes]
         assert sequences == sorted(set(sequences))
 
 
@@ -375,7 +375,7 @@ class World:
 
     def take(self, effects: list[Effect]) -> None:
         """What the owner decided reaches Kafka at once, and gateways later."""
-        for effect in [one for one in effects if isinstance(one, PublishPresence)]:
+        for effect in [effect for effect in effects if isinstance(effect, PublishPresence)]:
             is_due, stored = self.owner.presence.settle(
                 effect, fits=self.routes.random() < self.chance_to_fit
             )

@@ -46,7 +46,9 @@ class Owner:
         while polls < 2 and self.gate._thread and self.gate._thread.is_alive():
             polls += self.polls.acquire(timeout=0.01)
         self.gate.advance([self.removals])
-        return [one.client_id for one in self.removals.due(NEXT_YEAR_MS) if isinstance(one, RemoveTopic)]
+        return [
+            effect.client_id for effect in self.removals.due(NEXT_YEAR_MS) if isinstance(effect, RemoveTopic)
+        ]
 
 
 @pytest.fixture

@@ -90,10 +90,14 @@ def read(kafka: str, topic: str, partition: int) -> tuple[bytes, bytes]:
 def test_subscriptions_and_the_answer(brokers, commit):
     commit(EFFECTS)
     assert command_answer.decode(*read(brokers.bootstrap, TOPICS.command_answers, 0)).reasons == (1, 1)
-    for one, kind, is_online in ((MEMBER, "device", False), (ALONE, "app", True)):
-        partition = subscription_partition(one.filter, 4)
+    for subscription, kind, is_online in ((MEMBER, "device", False), (ALONE, "app", True)):
+        partition = subscription_partition(subscription.filter, 4)
         record = subscription_record.decode(*read(brokers.bootstrap, TOPICS.subscriptions, partition))
-        assert (record.subscribed_filter, record.kind, record.online) == (one.filter, kind, is_online)
+        assert (record.subscribed_filter, record.kind, record.online) == (
+            subscription.filter,
+            kind,
+            is_online,
+        )
 
 
 def test_responses_for_unavailable_topics_wait_and_stop_no_others(brokers, commit):

@@ -42,7 +42,7 @@ async def scene(cluster, start, monkeypatch):
             TopicPartition(cluster.topics.shares, n) for n in range(context.partitions[cluster.topics.shares])
         ]
         try:
-            return sum(max(one.offset, 0) for one in consumer.committed(partitions, 60))
+            return sum(max(committed.offset, 0) for committed in consumer.committed(partitions, 60))
         finally:
             consumer.close()
 
@@ -146,12 +146,12 @@ async def test_an_append_that_comes_after_its_member_has_left_goes_to_another(sc
         left.wait(60)
         return Appends.append(appends, planned)
 
-    async with scene.members.member(scene.address, "a") as one:
+    async with scene.members.member(scene.address, "a") as member:
         await scene.deliver(1, qos=2)
         appends.append = append_late
         sent = scene.router.write(10)
         await eventually(decided.is_set, "the decision")
-        await one.leave(expiry)
+        await member.leave(expiry)
         async with scene.members.member(scene.address, "b"):
             left.set()
             assert await scene.members.take(10) == sent

@@ -47,7 +47,7 @@ class Recorder:
         self.said.append("abort")
 
     def send_offsets_to_transaction(self, offsets: list[Any], _group: object, _seconds: float) -> None:
-        self.said.append(f"offsets {[(one.partition, one.offset) for one in offsets]}")
+        self.said.append(f"offsets {[(offset.partition, offset.offset) for offset in offsets]}")
 
     def commit_transaction(self, _seconds: float) -> None:
         self.said.append("commit")

@@ -104,7 +104,7 @@ def test_sticky_moves_when_its_member_goes() -> None:
     first = next_of(*two)
     assert len(set(first)) == 1
     assert next_of(*two) == first
-    other = [one for one in two if one.client_id != first[0]]
+    other = [address for address in two if address.client_id != first[0]]
     moved = next_of(*other)
     assert moved == [other[0].client_id] * 5
     assert next_of(*two) == moved

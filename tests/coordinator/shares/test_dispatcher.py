@@ -160,10 +160,10 @@ class TestOnTwoGateways(SharedGateways):
     ) -> None:
         """The test stands in for the router."""
         members, a, b = Members(router.group), unique("a"), unique("b")
-        async with members.member(two[0], a) as one, members.member(two[1], b) as other:
+        async with members.member(two[0], a) as first, members.member(two[1], b) as other:
             both = router.write(100)
             assert sorted(await members.take(100), key=int) == both
-            await one.leave()
+            await first.leave()
             alone = router.write(100)
             # A dispatcher that has not yet seen it leave gives it some, which the group then takes back.
             assert sorted(await members.take(100), key=int) == alone
@@ -187,12 +187,12 @@ class TestOnTwoGateways(SharedGateways):
         persistent: bool,
     ) -> None:
         members, a = Members(router.group), unique("a")
-        async with members.member(two[0], a, persistent) as one:
-            one.is_acknowledging = False
+        async with members.member(two[0], a, persistent) as first:
+            first.is_acknowledging = False
             sent = router.write(20)
             assert await members.take(20) == sent
             async with members.member(two[1], unique("b")) as other:
-                await one.leave(expiry=0)
+                await first.leave(expiry=0)
                 assert await members.take(20) == sent
                 assert other.payloads == sent
 
@@ -207,12 +207,12 @@ class TestOnTwoGateways(SharedGateways):
     ) -> None:
         """Whether its PUBREC came or not [MQTT-4.8.2-5]."""
         members, a = Members(router.group), unique("a")
-        async with members.member(two[0], a, persistent) as one:
-            one.is_acknowledging = False
+        async with members.member(two[0], a, persistent) as first:
+            first.is_acknowledging = False
             sent = router.write(5, 2)
             assert await members.take(5) == sent
             async with members.member(two[1], unique("b")):
-                await one.leave(expiry=0)
+                await first.leave(expiry=0)
                 more = router.write(5, 2)
                 assert await members.take(5) == more
 

@@ -130,7 +130,7 @@ class World:
             assert write.is_parked is not (write.group in self.deduplication)
 
     def check(self) -> None:
-        places = [one for ways in self.delivered.values() for one in ways]
+        places = [way for ways in self.delivered.values() for way in ways]
         for value, ways in self.delivered.items():
             groups = [group for group, _, _ in ways]
             assert len(groups) == len(set(groups)), value  # one member of each group

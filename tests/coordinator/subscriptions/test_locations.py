@@ -20,7 +20,7 @@ def test_the_index_agrees_with_a_dictionary(changes):
             assert index.replace(key, location, checksum) == expected.get(key)
             expected[key], checksums[key] = location, checksum
         for key, location in expected.items():
-            found = [(node, one) for node in "ab" for one in range(4) if index.has(key, node, one)]
+            found = [(node, number) for node in "ab" for number in range(4) if index.has(key, node, number)]
             assert found == ([(location.node, checksums[key])] if location else [])
         assert {key: index.get(key) for key in expected} == expected
         for location in LOCATIONS:

@@ -136,7 +136,7 @@ def test_the_kafka_config_is_mounted(services, name):
 
 @pytest.mark.parametrize("name", ["integrations", "kafka-integrations"])
 def test_the_integrations_file_is_mounted(services, name):
-    [mount] = [one for one in services[name]["volumes"] if one["type"] == "bind"]
+    [mount] = [volume for volume in services[name]["volumes"] if volume["type"] == "bind"]
     assert Path(mount["source"]) == INTEGRATIONS_FILE.parent
     assert f"{mount['target']}/{INTEGRATIONS_FILE.name}" in " ".join(services[name]["command"])
 

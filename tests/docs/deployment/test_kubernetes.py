@@ -96,7 +96,7 @@ def pod(name: str) -> Pod:
 
 
 def secret_named(name):
-    return next(one for one in of_kind("Secret") if one["metadata"]["name"] == name)
+    return next(secret for secret in of_kind("Secret") if secret["metadata"]["name"] == name)
 
 
 def environment_of(found: Pod) -> dict[str, str]:
@@ -104,9 +104,9 @@ def environment_of(found: Pod) -> dict[str, str]:
     values: dict[str, str] = {}
     for source in found.container.get("envFrom", []):
         [shared] = [
-            one
-            for one in of_kind("ConfigMap")
-            if nameof(one) == f"ConfigMap-{source['configMapRef']['name']}"
+            config_map
+            for config_map in of_kind("ConfigMap")
+            if nameof(config_map) == f"ConfigMap-{source['configMapRef']['name']}"
         ]
         values |= shared["data"]
     for variable in found.container.get("env", []):
@@ -151,8 +151,8 @@ def test_commands_and_environment_are_valid(found: Pod, monkeypatch: pytest.Monk
 @pytest.mark.parametrize("found", started(), ids=lambda found: found.name)
 def test_the_kafka_config_is_mounted(found):
     folder, _, file = environment_of(found)["SLUICEMQ_KAFKA_CONFIG"].rpartition("/")
-    [mount] = [one for one in found.container["volumeMounts"] if one["mountPath"] == folder]
-    [volume] = [one for one in found.spec["volumes"] if one["name"] == mount["name"]]
+    [mount] = [mount for mount in found.container["volumeMounts"] if mount["mountPath"] == folder]
+    [volume] = [volume for volume in found.spec["volumes"] if volume["name"] == mount["name"]]
     assert file in secret_named(volume["secret"]["secretName"])["stringData"]
 
 
@@ -177,15 +177,15 @@ def test_pods_meet_the_restricted_security_standard(found: Pod) -> None:
 
 def test_mounted_volumes_exist() -> None:
     claims = {claim["metadata"]["name"] for claim in of_kind("PersistentVolumeClaim")}
-    maps = {one["name"] for one in KUSTOMIZATION["configMapGenerator"]}
+    maps = {generator["name"] for generator in KUSTOMIZATION["configMapGenerator"]}
     for found in pods():
         volumes = {volume["name"]: volume for volume in found.spec.get("volumes", [])}
         [own] = (
-            [one for one in resources() if nameof(one) == found.name]
+            [resource for resource in resources() if nameof(resource) == found.name]
             if found.name != "Pod-template"
             else [{}]
         )
-        made = {one["metadata"]["name"] for one in own.get("spec", {}).get("volumeClaimTemplates", [])}
+        made = {claim["metadata"]["name"] for claim in own.get("spec", {}).get("volumeClaimTemplates", [])}
         assert {mount["name"] for mount in found.container.get("volumeMounts", [])} == volumes.keys() | made
         for volume in volumes.values():
             if "persistentVolumeClaim" in volume:
@@ -193,7 +193,7 @@ def test_mounted_volumes_exist() -> None:
             if "configMap" in volume:
                 assert volume["configMap"]["name"] in maps
         if account := found.spec.get("serviceAccountName"):
-            assert account in {one["metadata"]["name"] for one in of_kind("ServiceAccount")}
+            assert account in {account["metadata"]["name"] for account in of_kind("ServiceAccount")}
 
 
 def test_container_ports_match_listeners() -> None:
@@ -227,10 +227,13 @@ def test_probes_and_scrapes_use_the_metrics_port(found: Pod) -> None:
 
 def test_selectors_match_pods() -> None:
     kinds = [found for found in pods() if found.labels]
-    selectors = [(nameof(one), one["spec"]["selector"], one["spec"]["ports"]) for one in of_kind("Service")]
+    selectors = [
+        (nameof(service), service["spec"]["selector"], service["spec"]["ports"])
+        for service in of_kind("Service")
+    ]
     selectors += [
-        (nameof(one), one["spec"]["podSelector"].get("matchLabels", {}), rule.get("ports", []))
-        for one in of_kind("NetworkPolicy") for rule in one["spec"].get("ingress", [])
+        (nameof(policy), policy["spec"]["podSelector"].get("matchLabels", {}), rule.get("ports", []))
+        for policy in of_kind("NetworkPolicy") for rule in policy["spec"].get("ingress", [])
     ]  # fmt: skip
     for name, selector, ports in selectors:
         chosen = [found for found in kinds if selector.items() <= found.labels.items()]
@@ -244,8 +247,8 @@ def test_selectors_match_pods() -> None:
 
 
 def test_the_driver_service_excludes_executors() -> None:
-    [service] = [one for one in of_kind("Service") if one["metadata"]["name"] == "router"]
-    [template] = [one for one in of_kind("Pod") if one["spec"]["containers"][0]["name"] == EXECUTOR]
+    [service] = [service for service in of_kind("Service") if service["metadata"]["name"] == "router"]
+    [template] = [pod for pod in of_kind("Pod") if pod["spec"]["containers"][0]["name"] == EXECUTOR]
     assert not service["spec"]["selector"].items() <= template["metadata"]["labels"].items()
     ports = {port["name"]: str(port["port"]) for port in service["spec"]["ports"]}
     settings = submit_settings()
@@ -258,21 +261,24 @@ def test_the_driver_service_excludes_executors() -> None:
 
 
 def test_integration_workers_may_reach_the_gateways_and_kafka(monkeypatch):
-    specs, worker = {nameof(one): one.get("spec") for one in resources()}, pod("StatefulSet-integrations")
+    specs, worker = (
+        {nameof(resource): resource.get("spec") for resource in resources()},
+        pod("StatefulSet-integrations"),
+    )
     options = check_command(worker.container["command"], environment_of(worker), monkeypatch)
     [gateways] = map(BrokerUrl.parse, options["broker"])
-    assert gateways.port in [one["port"] for one in specs[f"Service-{gateways.host}"]["ports"]]
+    assert gateways.port in [port["port"] for port in specs[f"Service-{gateways.host}"]["ports"]]
     policy = specs["NetworkPolicy-integrations"]
     assert policy["podSelector"]["matchLabels"] == worker.labels
-    allowed = {one["port"] for rule in policy["egress"] for one in rule["ports"]}
+    allowed = {port["port"] for rule in policy["egress"] for port in rule["ports"]}
     assert allowed >= {53, gateways.port, int(options["kafka"].rpartition(":")[2])}
 
 
 def test_one_kafka_job_runs_with_a_durable_checkpoint(monkeypatch):
     job = pod("StatefulSet-kafka-integrations")
-    [spec] = [one["spec"] for one in resources() if nameof(one) == job.name]
+    [spec] = [resource["spec"] for resource in resources() if nameof(resource) == job.name]
     options = check_command(job.container["command"], environment_of(job), monkeypatch)
-    mounts = {one["name"]: one["mountPath"] for one in job.container["volumeMounts"]}
+    mounts = {mount["name"]: mount["mountPath"] for mount in job.container["volumeMounts"]}
     [claim] = spec["volumeClaimTemplates"]
     assert options["context"].checkpoint.is_relative_to(mounts[claim["metadata"]["name"]])
     assert options["file"].is_relative_to(mounts["integrations"])
@@ -339,7 +345,7 @@ def test_executors_listen_where_they_are_probed():
 
 
 def test_the_budget_and_the_anti_affinity_cover_executors():
-    specs = {nameof(one): one.get("spec") for one in resources()}
+    specs = {nameof(resource): resource.get("spec") for resource in resources()}
     budget = specs["PodDisruptionBudget-router"]
     pods_per_router = 1 + int(submit_settings()["spark.executor.instances"])
     assert budget["minAvailable"] == specs["StatefulSet-router"]["replicas"] * pods_per_router - 1

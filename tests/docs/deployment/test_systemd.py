@@ -164,7 +164,7 @@ def test_a_reload_renews_private_copies_of_the_tls_files(unit, tmp_path):
             (tmp_path / name).write_text(step)
         subprocess.run(shlex.split(moved(step)), check=True, umask=0o077)
         assert {file.name: file.read_text() for file in copies.iterdir()} == dict.fromkeys(names, step)
-        modes = [one.stat().st_mode & 0o777 for one in (copies.parent, copies, copies / "tls.key")]
+        modes = [path.stat().st_mode & 0o777 for path in (copies.parent, copies, copies / "tls.key")]
         assert modes == [0o700, 0o755, 0o444]
     subprocess.run(shlex.split(moved("ExecStopPost")), check=True)
     assert not list(copies.iterdir())

@@ -91,7 +91,11 @@ class World:
 
     @property
     def dead_letters(self):
-        return [json.loads(one.payload) for one in self.local.received if one.topic.endswith("/dead-letters")]
+        return [
+            json.loads(message.payload)
+            for message in self.local.received
+            if message.topic.endswith("/dead-letters")
+        ]
 
     async def start(self, kind, **settings):
         """`kind` is "webhook", or a bridge's version."""
@@ -130,7 +134,8 @@ class World:
         await asyncio.sleep(0.002)
         body = json.loads(request.content)
         packets = [
-            Publish(one["topic"], one["payload"].encode()) for one in (body if type(body) is list else [body])
+            Publish(document["topic"], document["payload"].encode())
+            for document in (body if type(body) is list else [body])
         ]
         answer = next(filter(None, map(self.answer, packets)), 200)
         if answer == TIMEOUT:

@@ -92,7 +92,7 @@ class _Connection(asyncio.Protocol):
     def deliver(self):
         broker = self._broker
         for number, packet in list(broker.queue.items()) if len(self._in_flight) < self._window else ():
-            if number > self._sent_to and any(matches(one, packet.topic) for one in broker.filters):
+            if number > self._sent_to and any(matches(filter, packet.topic) for filter in broker.filters):
                 self._sent_to = number
                 self._send(packet)
                 packet.dup = bool(packet.qos)
@@ -137,7 +137,7 @@ class _Connection(asyncio.Protocol):
 
     def _subscribe(self, packet):
         broker, codes = self._broker, []
-        answers = [broker.on_filter(one.filter) for one in packet.subscriptions]
+        answers = [broker.on_filter(subscription.filter) for subscription in packet.subscriptions]
         for answer in filter(None, [broker.on_subscribe(packet), *answers]):
             if answer.kind is PacketType.DISCONNECT:
                 self.end(answer.code)

@@ -144,8 +144,8 @@ class HttpEndpoint(ThreadingHTTPServer):
 
     def documents(self, status=200):
         """The JSON messages that got this answer."""
-        bodies = [json.loads(one.body) for one in self.requests if one.status == status]
-        return [one for body in bodies for one in (body if isinstance(body, list) else [body])]
+        bodies = [json.loads(request.body) for request in self.requests if request.status == status]
+        return [document for body in bodies for document in (body if isinstance(body, list) else [body])]
 
 
 def written(folder, text):

@@ -50,7 +50,7 @@ async def test_a_tree_goes_both_ways_without_an_echo(tmp_path, local, ours, conn
         for publisher, qos, retain in steps:
             await publisher.publish(sides[publisher], "same", qos, retain=retain)
             for peer in sides:
-                assert [(one.payload, one.qos) for one in await peer.take()] == [(b"same", qos)]
+                assert [(message.payload, message.qos) for message in await peer.take()] == [(b"same", qos)]
         await theirs.publish("there/a", "end")
         for peer in sides:
             assert await peer.payloads_until("end") == []
@@ -161,7 +161,7 @@ async def test_a_message_that_closes_the_connection_is_diverted(tmp_path, local,
                 await ours.publish(f"a/{level}", level)
             assert set(await theirs.payloads_until("last")) == {"first"}
             assert json.loads((await ours.payloads())[0])["payload"] == "no spaces"
-            assert [one.name for one in stats.record("w", 1).refused] == ["topic 'a/no spaces'"]
+            assert [refusal.name for refusal in stats.record("w", 1).refused] == ["topic 'a/no spaces'"]
 
 
 async def test_a_topic_that_access_rules_deny_stops_no_other(tmp_path, local, ours, connect):
@@ -175,7 +175,7 @@ async def test_a_topic_that_access_rules_deny_stops_no_other(tmp_path, local, ou
         for number in numbers:
             await asyncio.gather(ours.publish("here/denied", number), ours.publish("here/good", number))
         assert await theirs.payloads(len(numbers)) == numbers
-        assert [json.loads(one)["payload"] for one in await ours.payloads(len(numbers))] == numbers
+        assert [json.loads(payload)["payload"] for payload in await ours.payloads(len(numbers))] == numbers
         await eventually(lambda: stats.state == "running", "the recovery")
 
 
@@ -191,10 +191,10 @@ async def test_a_shared_subscription_and_single_topics_are_renamed(
     async with integrating(tmp_path, local, bridge(remote, settings, topics)):
         for topic in "a/temp/below", "a/temp":
             await ours.publish(topic)
-        assert [one.topic for one in await theirs.take()] == ["b/t1"]
+        assert [message.topic for message in await theirs.take()] == ["b/t1"]
         for topic in "there/x", "b/t1":
             await theirs.publish(topic)
-        assert [one.topic for one in await ours.take(2)] == ["here/x", "a/temp"]
+        assert [message.topic for message in await ours.take(2)] == ["here/x", "a/temp"]
 
 
 @pytest.mark.parametrize("settings", ["", V3])
@@ -215,7 +215,9 @@ async def test_retained_values_return_to_a_remote_that_restarts_empty(
         await remote.start()
         await eventually(lambda: stats.forwarded >= 41, "the values again")
         await (theirs := await connect(remote.address)).subscribe("there/#")
-        assert {one.topic: one.payload for one in await theirs.take(20)} == values | {"there/7": b"new"}
+        assert {message.topic: message.payload for message in await theirs.take(20)} == values | {
+            "there/7": b"new"
+        }
 
 
 async def test_retain_can_be_cleared_for_a_remote_that_disconnects_on_it(tmp_path, local, ours, connect):

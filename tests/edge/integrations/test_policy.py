@@ -34,14 +34,14 @@ UNCLEAR = [
     CLOSE,
 ]
 HTTP_TARGET = [402, 407, 408, 421, 425, 426, 429, 503, 505, 511, REFUSED]
-STATUSES = [int(one) for one in HTTPStatus if one >= 300]
+STATUSES = [int(status) for status in HTTPStatus if status >= 300]
 
 MQTT_OUTAGES = [
-    one for kind in (CONNACK, PUBACK, DISCONNECT) for one in answers(kind) if one not in OF_MESSAGE
+    answer for kind in (CONNACK, PUBACK, DISCONNECT) for answer in answers(kind) if answer not in OF_MESSAGE
 ]
-MQTT_REFUSALS = [one for one in (*OF_MESSAGE, *UNCLEAR) if isinstance(one, Answer)]
-HTTP_OUTAGES = [one for one in (*STATUSES, REFUSED, CLOSED, TIMEOUT) if one not in OF_MESSAGE]
-HTTP_REFUSALS = [one for one in (*STATUSES, CLOSED) if one not in HTTP_TARGET]
+MQTT_REFUSALS = [answer for answer in (*OF_MESSAGE, *UNCLEAR) if isinstance(answer, Answer)]
+HTTP_OUTAGES = [answer for answer in (*STATUSES, REFUSED, CLOSED, TIMEOUT) if answer not in OF_MESSAGE]
+HTTP_REFUSALS = [answer for answer in (*STATUSES, CLOSED) if answer not in HTTP_TARGET]
 FILTER_REFUSALS = [*answers(SUBACK), *answers(DISCONNECT, {0x87, 0x8F, 0x9E, 0xA2}), CLOSE]
 
 
@@ -61,24 +61,28 @@ class Traffic:
 
     @property
     def diverted(self):
-        return {one["payload"].encode() for one in self._world.dead_letters} & self.sent.keys()
+        return {letter["payload"].encode() for letter in self._world.dead_letters} & self.sent.keys()
 
     def missing(self, wanted=None):
-        arrived = {one.payload for one in self._target.received}
-        return [one for one in wanted or self.sent if one.startswith(b"good") and one not in arrived]
+        arrived = {message.payload for message in self._target.received}
+        return [
+            message
+            for message in wanted or self.sent
+            if message.startswith(b"good") and message not in arrived
+        ]
 
     def check_order(self, may_overtake=False):
         """A message may be repeated, and then those after it are too."""
         by_topic = defaultdict(list)
-        for one in self._target.received:
-            if one.payload in self.sent:
-                by_topic[one.topic].append(int(one.payload.split()[-1]))
+        for message in self._target.received:
+            if message.payload in self.sent:
+                by_topic[message.topic].append(int(message.payload.split()[-1]))
         for numbers in by_topic.values():
             assert list(dict.fromkeys(reversed(numbers))) == sorted(set(numbers), reverse=True)
             assert may_overtake or list(dict.fromkeys(numbers)) == sorted(set(numbers))
 
     def _check_release(self, packet):
-        assert any(one.payload == packet.payload for one in reversed(self._target.received)) or (
+        assert any(message.payload == packet.payload for message in reversed(self._target.received)) or (
             packet.payload in self.diverted
         )
 
@@ -137,9 +141,10 @@ def test_only_what_is_refused_is_affected(monkeypatch, kind, seed):
                 out.send(random.randrange(4))
             await flows_again()
             await world.within(
-                60, lambda: not any(one.payload.startswith(b"bad") for one in world.local.queue.values())
+                60,
+                lambda: not any(message.payload.startswith(b"bad") for message in world.local.queue.values()),
             )
-            assert any("'out/0'" in one.name for one in world.stats.record("w", 1).refused)
+            assert any("'out/0'" in refusal.name for refusal in world.stats.record("w", 1).refused)
 
             out.send(1, WINDOW)
             await asyncio.sleep(random.choice([0, 0.003]))
@@ -148,9 +153,9 @@ def test_only_what_is_refused_is_affected(monkeypatch, kind, seed):
         await flows_again()
         await world.within(60, lambda: not world.local.queue and not world.remote.queue)
         for traffic in out, back:
-            assert traffic.diverted == {one for one in traffic.sent if one.startswith(b"bad")}
+            assert traffic.diverted == {message for message in traffic.sent if message.startswith(b"bad")}
         # Messages that are already in flight pass one that a PUBACK refuses.
-        out.check_order(may_overtake=any(getattr(one, "kind", None) is PUBACK for one in used[0]))
+        out.check_order(may_overtake=any(getattr(message, "kind", None) is PUBACK for message in used[0]))
         back.check_order()
 
     simulate(monkeypatch, seed, scenario)
@@ -213,7 +218,7 @@ def test_the_backlog_of_a_refused_topic_is_diverted_once_others_have_passed(monk
         out.send("b", 5)
         await world.start(kind)
         await world.within(120, lambda: not world.local.queue)
-        assert [one["payload"].encode() for one in world.dead_letters] == list(out.sent)[:-5]
+        assert [letter["payload"].encode() for letter in world.dead_letters] == list(out.sent)[:-5]
 
     simulate(monkeypatch, 0, scenario)
 
@@ -232,7 +237,7 @@ def test_a_success_proves_nothing_about_a_message_that_first_fails_later(monkeyp
         assert (len(out.diverted), out.missing(), world.stats.state) == (1, [], "retrying")
         out.send("b", 5)
         await world.within(120, lambda: not world.local.queue)
-        assert out.diverted == {one for one in out.sent if one.startswith(b"bad")}
+        assert out.diverted == {message for message in out.sent if message.startswith(b"bad")}
         assert not out.missing()
 
     simulate(monkeypatch, 0, scenario)
@@ -336,7 +341,10 @@ def test_a_refused_filter_is_named_and_tried_again(monkeypatch, answer):
         out.send("a")
         await world.within(60, lambda: len(world.remote.filters) == 18 and not out.missing())
         await world.within(60, lambda: len(world.stats.record("w", 1).refused) == 2)
-        assert {one.name for one in world.stats.record("w", 1).refused} == {"filter 'in/3'", "filter 'in/17'"}
+        assert {refusal.name for refusal in world.stats.record("w", 1).refused} == {
+            "filter 'in/3'",
+            "filter 'in/17'",
+        }
         world.remote.on_filter = lambda _: None
         await world.within(
             60, lambda: len(world.remote.filters) == 20 and not world.stats.record("w", 1).refused
@@ -360,7 +368,7 @@ def test_a_local_refusal_keeps_both_connections(monkeypatch):
         await world.within(2, lambda: not out.missing())
         await world.within(60, lambda: not world.remote.queue)
         assert (len(world.local.connects), len(world.remote.connects), len(back.diverted)) == (1, 1, 50)
-        assert {one["direction"] for one in world.dead_letters} == {"in"}
+        assert {letter["direction"] for letter in world.dead_letters} == {"in"}
 
     simulate(monkeypatch, 0, scenario)
 

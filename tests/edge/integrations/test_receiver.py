@@ -42,7 +42,7 @@ async def test_qos_0_beyond_its_budget_is_counted_and_displaces_nothing():
     source.send(Publish("a", qos=1, packet_id=1))
     held[0].finish()
     source.send(Publish("a"))
-    assert ([one.packet.qos for one in held], stats.dropped) == ([0] * 8 + [1, 0], 12)
+    assert ([message.packet.qos for message in held], stats.dropped) == ([0] * 8 + [1, 0], 12)
 
 
 async def test_the_window_follows_the_size_of_the_messages():

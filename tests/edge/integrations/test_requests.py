@@ -41,7 +41,10 @@ def test_a_messages_text_stays_text(text):
     assert (request.url.host, [*map(unquote, path.split("/"))]) == ("localhost", ["", "in", text, "end"])
     assert parse_qs(query, keep_blank_values=True) == {"p": [text], "q": ["1"]}
     assert (unquote(request.headers["x-p"]), unquote(request.headers["mqtt-topic"])) == (text, f"a/{text}")
-    assert all(one.isascii() and one.isprintable() and one == one.strip() for one in request.headers.values())
+    assert all(
+        value.isascii() and value.isprintable() and value == value.strip()
+        for value in request.headers.values()
+    )
 
 
 def test_an_overlong_head_is_rejected():

@@ -38,9 +38,12 @@ async def test_passing_failures_are_retried_with_the_same_id(tmp_path, local, ou
             await eventually(lambda: stats.state == "retrying", "the failure is reported")
             await eventually(lambda: stats.forwarded == 2, "both messages")
             assert (stats.state, stats.errors, stats.dead_letters) == ("running", 7, 0)
-            assert len({(one.headers["webhook-id"], one.body) for one in endpoint.requests[:-1]}) == 1
+            assert (
+                len({(request.headers["webhook-id"], request.body) for request in endpoint.requests[:-1]})
+                == 1
+            )
         is_over.set()
-    assert [one["payload"] for one in endpoint.documents()] == ["first", "second"]
+    assert [document["payload"] for document in endpoint.documents()] == ["first", "second"]
     assert times[1] - times[0] >= 1
 
 
@@ -82,9 +85,11 @@ async def test_only_the_bad_messages_of_a_batch_are_diverted(tmp_path, local, ou
         async with integrating(tmp_path, local, webhook(endpoint, "batch_size = 100")) as stats:
             await asyncio.gather(*(ours.publish("a", payload) for payload in payloads))
             await eventually(lambda: stats.forwarded + stats.dead_letters == len(payloads), "all messages")
-    assert [one["payload"] for one in endpoint.documents()] == [one for one in payloads if one.isdigit()]
-    assert [json.loads(one)["payload"] for one in await ours.payloads(4)] == payloads[7::700]
-    assert 1 < max(len(json.loads(one.body)) for one in endpoint.requests) <= 100
+    assert [document["payload"] for document in endpoint.documents()] == [
+        payload for payload in payloads if payload.isdigit()
+    ]
+    assert [json.loads(payload)["payload"] for payload in await ours.payloads(4)] == payloads[7::700]
+    assert 1 < max(len(json.loads(request.body)) for request in endpoint.requests) <= 100
 
 
 async def test_a_message_waits_while_its_dead_letter_is_denied(tmp_path, connect, monkeypatch):

@@ -39,7 +39,7 @@ def test_connack_announces_what_is_missing(qos, retain, announced):
 @unsupported
 def test_an_unsupported_will_is_rejected(version, limits, qos, reason):
     server = opened(packet_bytes(Connect("c", version, will=Will("w", b"", qos, True)), version), limits)
-    assert [one.reason_code for one in sent_packets(server)] == [reason] * (version is V5)
+    assert [packet.reason_code for packet in sent_packets(server)] == [reason] * (version is V5)
     assert server.events_received() == [ConnectionEnded(reason, False)]
 
 
@@ -59,7 +59,7 @@ def test_an_unsupported_publish_ends_the_connection(version, limits, qos, reason
         server.release_packets()
     while server.can_resume(publishes_durable=True):
         server.resume()
-    assert [one.reason_code for one in sent_packets(server)] == [reason] * (version is V5)
+    assert [packet.reason_code for packet in sent_packets(server)] == [reason] * (version is V5)
     assert server.events_received() == [PublishReceived(plain), ConnectionEnded(reason, True)]
 
 

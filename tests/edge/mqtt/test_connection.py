@@ -277,7 +277,7 @@ class TestToThePeer:
             server = connected_server(version)
             server.deliver(message, qos, subscription_ids=(identifier,))
             chunks = server.data_to_send()
-            large.append([id(one) for one in chunks if len(one) > 20])
+            large.append([id(chunk) for chunk in chunks if len(chunk) > 20])
             assert chunks[-1] is message.payload
             [packet] = read_all(chunks, version)
             assert (packet.topic, packet.payload, packet.qos) == ("a", message.payload, qos)
@@ -315,7 +315,7 @@ class TestToThePeer:
         outcomes = [server.deliver(MESSAGE, 1, now=now) for now in (5, 5, 5, 9)]
         assert outcomes.count(DeliveryOutcome.QUEUED) == 3
         assert outcomes[2] is DeliveryOutcome.DROPPED_QUEUE_FULL
-        assert [one.message.payload for one in server.session.outbound.unfinished()] == [
+        assert [packet.message.payload for packet in server.session.outbound.unfinished()] == [
             b"0",
             b"1",
             *[b"x"] * 3,

@@ -54,7 +54,10 @@ class TestWindowAndQueue:
         first, second = a_delivery(), a_delivery()
         outbound.begin(first)
         outbound.enqueue(second)
-        assert [(one is first, one.packet_id) for one in outbound.unfinished()] == [(True, 1), (False, 0)]
+        assert [(packet is first, packet.packet_id) for packet in outbound.unfinished()] == [
+            (True, 1),
+            (False, 0),
+        ]
 
     def test_queued_deliveries_wait_for_the_window(self) -> None:
         outbound = flows(2)

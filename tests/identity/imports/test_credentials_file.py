@@ -105,7 +105,7 @@ def test_a_row_can_take_the_client_that_an_earlier_row_gave_up(both):
     repository = StoredCredentials(both)
     for rows in ("a,1\nb,2", "b,3\na,2\nc,1"):
         import_credentials(repository, f"name,client id\n{rows}", allow_no_password=True)
-    assert [one.client_id for one in repository.list()] == ["2", "3", "1"]
+    assert [credentials.client_id for credentials in repository.list()] == ["2", "3", "1"]
 
 
 def test_an_invisible_character_is_reported(database):
@@ -124,7 +124,7 @@ def test_an_import_does_not_undo_a_concurrent_change(database):
     repository.change_rules({"a": lambda _: Rules((), ())})
     with pytest.raises(EntryExistsError, match="changed during the import"):
         batch.finish(dry_run=False)
-    assert [one.rules for one in repository.list()] == [Rules((), ())]
+    assert [credentials.rules for credentials in repository.list()] == [Rules((), ())]
 
 
 def test_a_label_before_a_hash_is_removed():

@@ -27,7 +27,7 @@ def test_every_row_is_stored_and_read_once(both):
     import_credentials(repository, iter(LINES[::2]))
     report = import_credentials(repository, iter(LINES))
     assert (report.added, report.replaced) == (BATCH_ROWS + 1, BATCH_ROWS)
-    assert sorted(one.name for one in repository.scan()) == sorted(NAMES)
+    assert sorted(credentials.name for credentials in repository.scan()) == sorted(NAMES)
 
 
 def test_every_block_is_stored_and_read_once(both):
@@ -93,16 +93,18 @@ def test_passwords_are_hashed_on_all_cores(database, monkeypatch):
     lines = ["name,username,password\n", *(f"{name},{name},{name}\n" for name in NAMES[:360])]
     import_credentials(repository, lines, hashing=Hashing.on_all_cores(lambda *now: progress.append(now)))
     assert progress == [(0, 360), (150, 360), (300, 360), (360, 360)]
-    assert all(one.password_hash == f"hash of {one.name}" for one in repository.list())
+    assert all(
+        credentials.password_hash == f"hash of {credentials.name}" for credentials in repository.list()
+    )
 
 
 def test_disk_collections_behave_like_the_built_in_ones():
     items = [(name, name * 1_000) for name in NAMES]  # more than the cache holds
     found, expected = DiskDict(items), dict(items)
-    for one in (found, expected):
-        one[NAMES[0]] = "changed in place"
-        del one[NAMES[1]]
-        one["007"], one["7"] = 1, 2
+    for listing in (found, expected):
+        listing[NAMES[0]] = "changed in place"
+        del listing[NAMES[1]]
+        listing["007"], listing["7"] = 1, 2
     assert list(found.items()) == list(expected.items())
     assert NAMES[1] not in found
     listed = DiskList()

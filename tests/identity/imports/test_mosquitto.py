@@ -144,7 +144,7 @@ def allowed_by_mosquitto(port, user, topics):
 
 def assert_decisions_equal(repository, folder, acl, users, topics):
     """The first user retains a message on every topic. Returns how many topics the others may read."""
-    stored = {one.name: one.rules for one in repository.list()}
+    stored = {credentials.name: credentials.rules for credentials in repository.list()}
     count = 0
     with running_mosquitto(folder, acl) as port:
         for user in users:
@@ -213,7 +213,7 @@ def test_stored_credentials_of_a_user_without_a_password_get_its_rules(repositor
     repository.add(X509Credentials(name="Hall hub", common_name="hub"))
     repository.add(ScramCredentials(name="sue", username="sue", verifiers=scram_verifiers("x")))
     import_mosquitto(repository, "", "user hub\nuser sue\npattern write %u")
-    assert [one.rules.publish for one in repository.list()] == [("(?filter)${username}",)] * 2
+    assert [credentials.rules.publish for credentials in repository.list()] == [("(?filter)${username}",)] * 2
     with pytest.raises(EntryExistsError, match=r"ACL file line 1: .*another kind or user"):
         import_mosquitto(repository, "", "user Hall hub")
 

@@ -37,6 +37,10 @@ def test_a_device_keeps_its_password_and_rules(database):
             text = b"".join(map(bytes, rows)).decode()
     repository = StoredCredentials(database)
     import_credentials(repository, text)
-    (one,) = repository.list()
-    assert (one.name, one.client_id, one.rules) == ('pump, "old"', None, Rules((r"a\x3bb", r"s/\d+"), ()))
+    (credentials,) = repository.list()
+    assert (credentials.name, credentials.client_id, credentials.rules) == (
+        'pump, "old"',
+        None,
+        Rules((r"a\x3bb", r"s/\d+"), ()),
+    )
     assert isinstance(BasicProvider(repository).authenticate("c", "anna", b"old"), Success)

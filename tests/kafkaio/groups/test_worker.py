@@ -298,7 +298,9 @@ async def test_a_batch_that_a_revocation_waits_for_commits_in_the_new_generation
     group.write(b"1")
     await eventually(started.is_set, "the batch")
     # The generation and the revocation arrive within one poll.
-    monkeypatch.setattr(Assignment, "update_membership", lambda one: group.release.is_set() and update(one))
+    monkeypatch.setattr(
+        Assignment, "update_membership", lambda assignment: group.release.is_set() and update(assignment)
+    )
     second = group.join()
     await eventually(lambda: second.loads, "the takeover")
     assert (first.values, handed_over, len(first.loads)) == ([b"1"], [[0, 1]], 2)
@@ -348,9 +350,9 @@ async def test_stopped_members_leave_without_waiting_for_the_session_timeout(gro
     monkeypatch.setattr(members, "_DESCRIBE", 60.0)
     group.create(1)
     collectors = [group.join(), group.join()]
-    await eventually(lambda: all(one.rebalances for one in collectors), "both members")
+    await eventually(lambda: all(collector.rebalances for collector in collectors), "both members")
     describer = GroupDescriber(group.kafka, group.topic, group.topic)
     await eventually(describer.describe, "a description")
     assert describer.describe().client_ids == {"collector"}
-    await asyncio.gather(*(asyncio.to_thread(one.worker.stop) for one in collectors))
+    await asyncio.gather(*(asyncio.to_thread(collector.worker.stop) for collector in collectors))
     await eventually(lambda: not describer.describe().client_ids, "an empty group")

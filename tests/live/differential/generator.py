@@ -92,7 +92,9 @@ class _Generator:
 
     def last_steps(self):
         """Collect what is still queued."""
-        return [self.connect(one) for one in self.clients if one.is_persistent and not one.is_online]
+        return [
+            self.connect(client) for client in self.clients if client.is_persistent and not client.is_online
+        ]
 
     def connect(self, client):
         is_persistent = not client.id.startswith("clean") and self.chance(0.9)
@@ -133,13 +135,17 @@ class _Generator:
         unreleased = set()  # a server may forward QoS 2 at PUBLISH or at PUBREL
         count = self.random.choice((1, 1, 2, 3, 5))
         while len(packets) < count:
-            filters = [one for one in self.filters if not self.matched_by(one) & (in_transit | unreleased)]
+            filters = [
+                filter for filter in self.filters if not self.matched_by(filter) & (in_transit | unreleased)
+            ]
             if filters and self.chance(0.15):
                 packets.append(self.unsubscribe(client, filters))
             elif filters and self.chance(0.45):
                 if packet := self.subscribe(client, filters):
                     packets.append(packet)
-                    in_transit |= self.matched_by(*(one.filter for one in packet.subscriptions))
+                    in_transit |= self.matched_by(
+                        *(subscription.filter for subscription in packet.subscriptions)
+                    )
             else:
                 topic = self.random.choice(self.topics)
                 packet = self.publish(client, topic, 2 if topic in unreleased else self.random.randint(0, 2))

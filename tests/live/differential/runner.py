@@ -151,7 +151,7 @@ class _Run:
             for qos in (0, 1)
         ]
         await self._clients[self._observer].request(*markers)
-        for client in [one for one in self._clients.values() if not one.is_paused]:
+        for client in [client for client in self._clients.values() if not client.is_paused]:
             await client.wait_for_markers(payload, len(markers))
             await client.request()
             await client.request(PingReq())  # the server has now read every acknowledgement

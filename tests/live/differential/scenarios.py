@@ -80,7 +80,7 @@ class _Scenario:
                     packets.append(Publish(f"{tree}/reply/{n}", b"too early"))
                 filters = [f"{tree}/reply/{n}", *[f"{tree}/state/{n // 40}"] * (n % 40 == 20)]
                 packets += [
-                    Subscribe(3 * n + 1, tuple(Subscription(one, 1) for one in filters)),
+                    Subscribe(3 * n + 1, tuple(Subscription(filter, 1) for filter in filters)),
                     Publish(f"{tree}/reply/{n}" if n % 3 else f"{tree}/request", b"%d" % n),
                     Unsubscribe(3 * n + 2, (f"{tree}/reply/{3 * (n // 3) - 30}",)),
                 ]
@@ -95,7 +95,7 @@ class _Scenario:
         for gateway in range(2):  # their markers show that both gateways have passed the pictures on
             yield self.connect(f"clean{gateway}", gateway=gateway)
         pictures = [bytes([n]) * self.random.randint(300_000, 500_000) for n in range(20)]
-        yield self.publish(((topic, payload) for one in pictures for payload in (one, b"on")), qos=0)
+        yield self.publish(((topic, payload) for picture in pictures for payload in (picture, b"on")), qos=0)
         for kind in KINDS:
             yield Step(self.id(kind), pause=False)
 

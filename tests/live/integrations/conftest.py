@@ -11,7 +11,7 @@ from kafkaio.settings_log import SettingsLog
 def _forgetting_integrations(stack):
     yield
     producer = new_producer(stack.kafka)
-    for one in SettingsLog(stack.kafka, stack.topics).read().reports():
-        if isinstance(one, IntegrationState):
-            producer.produce(stack.topics.states, None, integration_key(one.name, one.worker))
+    for report in SettingsLog(stack.kafka, stack.topics).read().reports():
+        if isinstance(report, IntegrationState):
+            producer.produce(stack.topics.states, None, integration_key(report.name, report.worker))
     producer.flush()

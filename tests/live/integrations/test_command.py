@@ -25,7 +25,7 @@ COMMAND = [sys.executable, "-m", "admin", "integrate"]
 def test_the_check_tries_every_address(stack, tmp_path):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        up, down = [url(one) for one in stack.mqtt], f"127.0.0.1:{closed.getsockname()[1]}"
+        up, down = [url(address) for address in stack.mqtt], f"127.0.0.1:{closed.getsockname()[1]}"
         text = f"""broker.url = {up}
             bridge.b = {{ url = {[*up, f"mqtt://{down}"]}, topics = [{{ filter = "a" }}] }}
             webhook.w = {{ url = "http://{down}/hidden", filters = "a" }}"""
@@ -57,7 +57,9 @@ async def test_the_kafka_job_runs_as_a_child_and_ends_with_the_worker(stack, tmp
         producer.flush()
         await eventually(endpoint.documents, "the record", 120)
         children = psutil.Process(supervisor.pid("worker")).children(recursive=True)
-        [jvm] = (one for one in children if one.name() == "java")
+        [jvm] = (child for child in children if child.name() == "java")
         supervisor.signal("worker", signal.SIGKILL)
         await eventually(lambda: not jvm.is_running() or jvm.status() == psutil.STATUS_ZOMBIE, "the job ends")
-    assert [(one["topic"], one["payload"]) for one in endpoint.documents()] == [(f"{name}/pump", "stop")]
+    assert [(document["topic"], document["payload"]) for document in endpoint.documents()] == [
+        (f"{name}/pump", "stop")
+    ]

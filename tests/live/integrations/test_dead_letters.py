@@ -69,12 +69,12 @@ async def test_a_resend_keeps_the_message_and_reaches_nobody_else(
         while len(letters := await listed(command, name, "--limit=5")) < 2:
             pass  # the router is a moment behind
         refused = endpoint.documents(400)
-        assert [(one["id"], "answered 400" in one["error"]) for one in letters] == [
-            (one["id"], True) for one in refused
+        assert [(letter["id"], "answered 400" in letter["error"]) for letter in letters] == [
+            (message["id"], True) for message in refused
         ]
         assert await listed(command, name, "--scan", "--from=1h") == [
-            one | {"offset": None, "diverted_at_ms": pytest.approx(one["diverted_at_ms"], abs=60_000)}
-            for one in letters
+            letter | {"offset": None, "diverted_at_ms": pytest.approx(letter["diverted_at_ms"], abs=60_000)}
+            for letter in letters
         ]
         shown = await command("show", name, letters[0]["offset"])
         assert json.loads(shown).items() >= refused[0].items()
@@ -95,7 +95,7 @@ async def test_a_resend_keeps_the_message_and_reaches_nobody_else(
         [entry] = AuditTrail(opened, 1).entries()
     assert (entry.summary, entry.details["ids"]) == (
         f"Resent 2 dead letters of {name}",
-        [one["id"] for one in refused],
+        [message["id"] for message in refused],
     )
 
 
@@ -139,8 +139,10 @@ async def test_the_api_pages_and_resends_any_number(stack, connect, topic, uniqu
             endpoint.answer = lambda _request: 200
             assert await asyncio.to_thread(resend_all) == len(numbers)
             await eventually(lambda: stats.forwarded == len(numbers), "the resent messages")
-        assert [one["payload"] for one in endpoint.documents()] == numbers
-        assert [one["id"] for one in endpoint.documents()] == [one.id for one in reversed(all_pages())]
+        assert [document["payload"] for document in endpoint.documents()] == numbers
+        assert [document["id"] for document in endpoint.documents()] == [
+            letter.id for letter in reversed(all_pages())
+        ]
 
 
 async def test_a_bridge_resends_in_the_letters_direction_also_for_those_of_0_3_0(

@@ -60,7 +60,7 @@ class Numbers:
 
 
 def integrations_file(folder, stack, tree, links, endpoints):
-    text = f"[broker]\nurl = {[url(one) for one in stack.mqtt]}\n"
+    text = f"[broker]\nurl = {[url(address) for address in stack.mqtt]}\n"
     for name, link in links.items():
         text += f"""[bridge.{tree}-{name}]
             url = "{url(link.address)}"
@@ -80,7 +80,7 @@ async def test_nothing_is_lost_or_reordered(stack, connect, unique, tmp_path):
     outbound = Numbers(f"{tree}/out")
     inbound = {name: Numbers(f"{tree}/{name}", 1 if name == "nats" else 2) for name in REMOTES}
     ours = await connect(stack.mqtt[0], ProtocolVersion.V3_1_1, clean_start=False)
-    await ours.subscribe(*(f"{one.tree}/#" for one in inbound.values()), qos=1)
+    await ours.subscribe(*(f"{peer.tree}/#" for peer in inbound.values()), qos=1)
     theirs = defaultdict(list)
 
     async def connect_theirs(name):
@@ -91,7 +91,7 @@ async def test_nothing_is_lost_or_reordered(stack, connect, unique, tmp_path):
     async def publish(count):
         await asyncio.gather(
             outbound.publish(ours, count),
-            *(one.publish(theirs[name][-1], count) for name, one in inbound.items()),
+            *(peer.publish(theirs[name][-1], count) for name, peer in inbound.items()),
         )
 
     async def start_worker(name, gateway):
@@ -104,25 +104,32 @@ async def test_nothing_is_lost_or_reordered(stack, connect, unique, tmp_path):
     def has_backlogs():
         reports = SettingsLog(stack.kafka, KafkaTopics()).read().reports()
         return {
-            one.name.removeprefix(f"{tree}-")
-            for one in reports
-            if isinstance(one, IntegrationState) and one.state == "retrying" and (one.backlog or 0) >= BACKLOG
+            report.name.removeprefix(f"{tree}-")
+            for report in reports
+            if isinstance(report, IntegrationState)
+            and report.state == "retrying"
+            and (report.backlog or 0) >= BACKLOG
         } == {*REMOTES, "single", "batches"}
 
     def posted(name):
-        return lambda: [one["payload"] for one in endpoints[name].documents()]
+        return lambda: [document["payload"] for document in endpoints[name].documents()]
 
     def received(peers, numbers):
         return lambda: [
-            one.payload for peer in peers for one in peer.inbox if one.topic.startswith(numbers.tree)
+            message.payload
+            for peer in peers
+            for message in peer.inbox
+            if message.topic.startswith(numbers.tree)
         ]
 
     async with AsyncExitStack() as exits:
         brokers = {
-            name: await exits.enter_async_context(OtherBroker(one[0], tmp_path))
-            for name, one in REMOTES.items()
+            name: await exits.enter_async_context(OtherBroker(remote[0], tmp_path))
+            for name, remote in REMOTES.items()
         }
-        links = {name: await exits.enter_async_context(Link(one.address)) for name, one in brokers.items()}
+        links = {
+            name: await exits.enter_async_context(Link(broker.address)) for name, broker in brokers.items()
+        }
         endpoints = {name: exits.enter_context(HttpEndpoint()) for name in WEBHOOKS}
         workers = exits.enter_context(Supervisor(tmp_path / "logs"))
         file = integrations_file(tmp_path, stack, tree, links, endpoints)
@@ -146,7 +153,7 @@ async def test_nothing_is_lost_or_reordered(stack, connect, unique, tmp_path):
         async with asyncio.timeout(90):
             while not await asyncio.to_thread(has_backlogs):  # noqa: ASYNC110
                 await asyncio.sleep(1)
-        await asyncio.gather(*(one.stop() for one in brokers.values()))
+        await asyncio.gather(*(broker.stop() for broker in brokers.values()))
         await outage
         for name, broker in brokers.items():
             await broker.start()
@@ -165,5 +172,8 @@ async def test_nothing_is_lost_or_reordered(stack, connect, unique, tmp_path):
             # NATS resends an unacknowledged message only after its ack_wait, behind newer ones, to any client.
             await numbers.check(f"the bridge from {name}", received([ours], numbers), name != "nats")
     for endpoint in endpoints.values():
-        pairs = {(one["id"], one["payload"]) for one in endpoint.documents() + endpoint.documents(503)}
+        pairs = {
+            (document["id"], document["payload"])
+            for document in endpoint.documents() + endpoint.documents(503)
+        }
         assert len(pairs) == len(dict(pairs)) == outbound.count

@@ -44,7 +44,7 @@ async def test_large_messages_wait_in_the_session(stack, connect, topic, unique,
                 await peer.publish(topic, bytes([number]) * 1_000_000)
             endpoint.answer = lambda _request: 200
             await eventually(lambda: stats.forwarded >= 50, "all messages", 120)
-    assert [one.body[0] for one in endpoint.requests if one.status == 200] == list(range(50))
+    assert [request.body[0] for request in endpoint.requests if request.status == 200] == list(range(50))
 
 
 @pytest.mark.parametrize("clean_start", [True, False])
@@ -100,6 +100,10 @@ async def test_a_topic_behind_several_windows_of_a_refused_one_flows(
         for number in numbers[:5]:
             await peer.publish(f"{topic}/good", number)
         async with integrating(tmp_path, stack.mqtt[1], text):
-            assert [json.loads(one)["payload"] for one in await peer.payloads(len(numbers), 120)] == numbers
-            await eventually(lambda: len({one["id"] for one in endpoint.documents()}) == 5, "the other topic")
-    assert list(dict.fromkeys(one["payload"] for one in endpoint.documents())) == numbers[:5]
+            assert [
+                json.loads(payload)["payload"] for payload in await peer.payloads(len(numbers), 120)
+            ] == numbers
+            await eventually(
+                lambda: len({document["id"] for document in endpoint.documents()}) == 5, "the other topic"
+            )
+    assert list(dict.fromkeys(document["payload"] for document in endpoint.documents())) == numbers[:5]

@@ -14,8 +14,14 @@ TEXTS = ["a/+", "", 'say "hi"', "back\\slash", "new\nline", "ü/温度/🌡", '"
 def test_routes_are_read_as_json(spark):
     hits = [RouteHit(filter, node, "device") for filter in TEXTS for node in TEXTS]
     values = [routes_header(some)[1] for some in ([hit] for hit in hits)] + [routes_header(hits[:3])[1]]
-    one = routes_header(hits[:1])[1]
-    values += [one[:-1], one + b"\n", b" " + one, one.replace(b"a/+", b"\t"), one.replace(b"a/+", b"\\u0041")]
+    single = routes_header(hits[:1])[1]
+    values += [
+        single[:-1],
+        single + b"\n",
+        b" " + single,
+        single.replace(b"a/+", b"\t"),
+        single.replace(b"a/+", b"\\u0041"),
+    ]
     records = spark.createDataFrame([([("routes", value)],) for value in values], f"headers {HEADERS_DDL}")
     parsed = F.from_json(F.col("headers")[0]["value"].cast("string"), ROUTES_DDL)
     rows = records.select(in_band_routes(F.col("headers")).alias("read"), parsed.alias("parsed")).collect()

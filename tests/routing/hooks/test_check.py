@@ -45,7 +45,7 @@ def test_the_effect_on_each_recent_message(spark, broker, tmp_path):
     )
     assert (debug["routed"], debug["derived"]) == (None, [])
     assert loud["routed"]["payload"] == "[RED]X\x1b"
-    assert [(one["rule"], one["topic"], one["kafka_topic"]) for one in loud["derived"]] == [
+    assert [(message["rule"], message["topic"], message["kafka_topic"]) for message in loud["derived"]] == [
         ("r", "alarm", "own")
     ]
 

@@ -18,8 +18,8 @@ def failure(offset, partition=0, topic="s/1"):
 def test_a_message_that_is_routed_again_counts_once():
     tally, registry = FailureTally(), CollectorRegistry()
     registry.register(tally)
-    for one in (failure(4), failure(7), failure(4), failure(7), failure(2, partition=1, topic="s/2")):
-        tally.add(one)
+    for reported in (failure(4), failure(7), failure(4), failure(7), failure(2, partition=1, topic="s/2")):
+        tally.add(reported)
     assert registry.get_sample_value("sluicemq_router_hook_failures_total", {"hook": "rule alarms"}) == 3
     labels = {"hook": "rule alarms", "topic": "s/2", "partition": "1"}
     assert registry.get_sample_value("sluicemq_router_hook_last_failure_offset", labels) == 2
@@ -34,8 +34,11 @@ def test_only_a_failure_that_loses_the_message_is_a_drop(mock_kafka, unique, mon
     log = FailureLog(mock_kafka, topics)
     name = log.reports.prepare()
     with log.following(lambda: True, drops.append):
-        for one in (failure(4), HookFailure("transformations[0]", "a", 1, 5, "BAD_JSON", is_dropped=True)):
-            producer.produce(name, msgspec.json.encode(one), partition=0)
+        for reported in (
+            failure(4),
+            HookFailure("transformations[0]", "a", 1, 5, "BAD_JSON", is_dropped=True),
+        ):
+            producer.produce(name, msgspec.json.encode(reported), partition=0)
         assert producer.flush(60) == 0
     assert drops == [Drop(HOOK_FAILURE, 1, 5)]
 

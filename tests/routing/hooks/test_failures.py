@@ -40,8 +40,8 @@ def run(spark, tmp_path_factory):
         records = publishes(spark, *({"key": topic.encode(), "value": value} for topic, value in messages))
         hooks = replace(Hooks(read_configuration(file)), reports_to=reports_to)
         found = routed(records.coalesce(1), rows.routes(spark, ("#", "n1")), hooks)
-        reports = [hook_failure_record.decode(one.value) for one in found if one.topic == REPORTS]
-        return [one for one in found if one.topic != REPORTS], reports
+        reports = [hook_failure_record.decode(result.value) for result in found if result.topic == REPORTS]
+        return [result for result in found if result.topic != REPORTS], reports
 
     return run
 
@@ -117,7 +117,7 @@ def test_a_failure_in_a_join_condition_or_a_filter(run, spark, tmp_path):
     messages = ("o", d1), ("x", d1), ("o", b"?"), ("other", b"?"), ("(", d1), ("(", d9), ("ort", d1)
     found, reports = run(lookup + text, *messages)
     assert delivered(found) == [("o", b"north"), ("x", b"unknown"), ("other", b"unknown"), ("(", b"unknown")]
-    assert [(one.offset, one.error) for one in reports] == [
+    assert [(report.offset, report.error) for report in reports] == [
         (2, NOT_JSON), (4, "PatternSyntaxException"), (6, "INVALID_INDEX_OF_ZERO"),
     ]  # fmt: skip
 
@@ -133,7 +133,7 @@ def test_an_exhausted_stack_or_heap_fails_only_its_message(run, spark, request, 
     )
     found, reports = run(text, ("1", b"ab" * 400_000), ("2000000000", b"ab"), ("2", b"ab"))
     assert delivered(found) == [("2", b"xx")]
-    assert [one.error for one in reports] == ["StackOverflowError", "OutOfMemoryError"]
+    assert [report.error for report in reports] == ["StackOverflowError", "OutOfMemoryError"]
 
 
 def test_each_expression_is_evaluated_once(spark, tmp_path):
@@ -190,27 +190,29 @@ def test_any_expression_on_any_payload_gives_its_value_or_a_report(run, spark, o
     expressions = [function.replace("X", "string(payload)") for function in FUNCTIONS]
     # The first example is the unshuffled one, and tries each function alone.
     if tuple(outer) != FUNCTIONS:
-        expressions = [one.replace("X", inner) for one, inner in zip(outer, expressions, strict=True)]
+        expressions = [guarded.replace("X", inner) for guarded, inner in zip(outer, expressions, strict=True)]
     text = "".join(
-        rule(f"SELECT 'r' AS topic, {one} AS payload FROM messages", number, str(number))  # noqa: S608
-        for number, one in enumerate(expressions, 1)
+        rule(f"SELECT 'r' AS topic, {expression} AS payload FROM messages", number, str(number))  # noqa: S608
+        for number, expression in enumerate(expressions, 1)
     )
     found, reports = run(text, *(("t", payload) for payload in payloads))
     assert [value for topic, value in delivered(found) if topic == "t"] == payloads
 
-    outcomes = {(int(one.hook.split()[1]), one.offset): None for one in reports}
-    for one in found:
-        if (route := decode_route(one.headers)).topic == "r":
-            outcomes[(route.partition - RULES) // RULE_STRIDE, route.offset] = bytes(one.value)
+    outcomes = {(int(report.hook.split()[1]), report.offset): None for report in reports}
+    for result in found:
+        if (route := decode_route(result.headers)).topic == "r":
+            outcomes[(route.partition - RULES) // RULE_STRIDE, route.offset] = bytes(result.value)
     assert len(outcomes) == len(found) - len(payloads) + len(reports) == len(expressions) * len(payloads)
-    assert len({one.error for one in reports}) >= 10
+    assert len({report.error for report in reports}) >= 10
 
     # Where there is no report, plain Spark succeeds and agrees.
     table = spark.createDataFrame(list(enumerate(payloads)), "offset int, payload binary")
     with lenient(spark):
         columns = [
             F.when(
-                ~F.col("offset").isin([one.offset for one in reports if one.hook == f"rule {number}"]),
+                ~F.col("offset").isin(
+                    [report.offset for report in reports if report.hook == f"rule {number}"]
+                ),
                 F.coalesce(F.expr(expression).cast("binary"), F.lit(b"")),
             )
             for number, expression in enumerate(expressions, 1)

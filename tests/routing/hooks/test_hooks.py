@@ -70,8 +70,8 @@ def routed(found: DataFrame, table: DataFrame, hooked: Hooks | None, *shapes: Sh
 def told(found: list[Row]) -> list[tuple[str, str, bytes]]:
     """(node, topic, payload)."""
     return [
-        (one.topic.removeprefix(TOPICS.downlink_prefix), decode_route(one.headers).topic, bytes(one.value))
-        for one in found
+        (row.topic.removeprefix(TOPICS.downlink_prefix), decode_route(row.headers).topic, bytes(row.value))
+        for row in found
     ]
 
 
@@ -163,7 +163,7 @@ def devices(spark: SparkSession) -> DataFrame:
 
 @pytest.mark.parametrize(
     "lookup",
-    [csv_lookup, *(pytest.param(one, marks=pytest.mark.long) for one in (parquet_lookup, jdbc_lookup))],
+    [csv_lookup, *(pytest.param(lookup, marks=pytest.mark.long) for lookup in (parquet_lookup, jdbc_lookup))],
 )
 def test_a_lookup_enriches(
     spark: SparkSession, tmp_path: Path, lookup: Callable[[SparkSession, Path], str]
@@ -178,9 +178,9 @@ def test_a_lookup_enriches(
     )
     property = PublishRecord("dev/d1", b"v", properties=MessageProperties(user_properties=[("a", "b")]))
     found = routed(publishes(spark, property, {"key": b"dev/d9"}), rows.routes(spark, ("#", "n1")), hooked)
-    sites = [[bytes(v) for k, v in one.headers if k == "user-property:site"] for one in found]
+    sites = [[bytes(v) for k, v in row.headers if k == "user-property:site"] for row in found]
     assert sites == [[b"north"], []]
-    assert ("user-property:a", b"b") in [tuple(one) for one in found[0].headers]
+    assert ("user-property:a", b"b") in [tuple(header) for header in found[0].headers]
 
 
 @pytest.mark.long
@@ -208,7 +208,7 @@ def test_probes_and_system_topics_bypass_hooks(spark: SparkSession, tmp_path: Pa
         publishes(spark, probe, {"key": b"$SYS/x"}, {"key": b"a"}), table, hooked, ALL, Shape(1, (), True)
     )
     assert is_answer(found[0].headers)
-    assert [one[:2] for one in told(found[1:])] == [("n2", "$SYS/x")]
+    assert [message[:2] for message in told(found[1:])] == [("n2", "$SYS/x")]
 
 
 def test_invalid_output_topics_are_dropped(spark: SparkSession, tmp_path: Path) -> None:
@@ -249,7 +249,7 @@ def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> N
         hooked,
     )
     seven = RULES + 7 * RULE_STRIDE + 2
-    assert [(decode_route(one.headers), bytes(one.value)) for one in found] == [
+    assert [(decode_route(row.headers), bytes(row.value)) for row in found] == [
         (Route(2, 0, "m", "#"), b'{"t": 31}'),
         (Route(RULES + RULE_STRIDE + 2, 0, "alarm/m", "alarm/m"), b"31"),
         (Route(RULES + RULE_STRIDE + 2, 0, "alarm/m", "#"), b"31"),
@@ -257,13 +257,13 @@ def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> N
         (Route(2, 1, "m", "#"), b"no"),
         (Route(seven, 1, "all", "#"), b"no"),
     ]
-    assert {one.key for one in found} == {"2"}
+    assert {row.key for row in found} == {"2"}
 
 
 def test_rule_output_does_not_trigger_rules(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(spark, tmp_path, rule("SELECT concat(topic, '/x') AS topic FROM messages"))
     found = told(routed(publishes(spark, {}), rows.routes(spark, ("#", "n1")), hooked))
-    assert [one[1] for one in found] == ["t", "t/x"]
+    assert [row[1] for row in found] == ["t", "t/x"]
 
 
 def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
@@ -274,7 +274,7 @@ def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     forged = PublishRecord("t", b"", routes=[RouteHit("f", "p.msg.all", "kafka")])
     table = rows.routes(spark, ("#", "n1"), {"route_key": PROBE_KEY, "kind": PROBE_KIND})
     found = routed(publishes(spark, {"key": b""}, {"key": b"t"}, forged), table, hooked)
-    assert [(one.topic, one.key) for one in found] == [
+    assert [(row.topic, row.key) for row in found] == [
         ("p.msg.downlink.basic.n1", "2"), ("alarms", "probet"), ("p.msg.downlink.basic.n1", "2"), ("alarms", "probet"),
     ]  # fmt: skip
     assert decode_route(found[1].headers) == Route(RULES + RULE_STRIDE + 2, 1, "probet", "r")
@@ -287,19 +287,19 @@ def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tm
     record = PublishRecord("a/b", b"", routes=hits)
     nobody = rows.routes(spark, ("nobody", "n9"))
     renamed = hooks(spark, tmp_path, sql("SELECT 'x/b' AS topic FROM messages"))
-    assert {one[:2] for one in told(routed(publishes(spark, record), nobody, renamed))} == {
+    assert {message[:2] for message in told(routed(publishes(spark, record), nobody, renamed))} == {
         ("n1", "x/b"),
         ("n3", "x/b"),
     }
     made = hooks(spark, tmp_path, rule("SELECT 'a/c' AS topic FROM messages"))
-    assert sorted(one[:2] for one in told(routed(publishes(spark, record), nobody, made))) == [
+    assert sorted(message[:2] for message in told(routed(publishes(spark, record), nobody, made))) == [
         ("n1", "a/b"), ("n1", "a/c"), ("n2", "a/b"), ("n2", "a/c"), ("n3", "a/b"),
     ]  # fmt: skip
 
 
 def test_matching_agrees_with_the_oracle(spark: SparkSession) -> None:
     def joined(*levels):
-        return ["/".join(one) for depth in (1, 2, 3, 4) for one in product(levels, repeat=depth)]
+        return ["/".join(parts) for depth in (1, 2, 3, 4) for parts in product(levels, repeat=depth)]
 
     filters = ["#", *(start + end for start in joined("", "a", "b", "+") for end in ("", "/#"))]
     pairs = list(filter(all, product(joined("", "a", "b"), filters)))
@@ -307,7 +307,7 @@ def test_matching_agrees_with_the_oracle(spark: SparkSession) -> None:
         [(t, [(f, "node", "n")]) for t, f in pairs], f"topic string, hits {ROUTES_DDL}"
     )
     found = table.select(F.size(matching_hits(F.col("hits"), F.col("topic"))).alias("count")).collect()
-    assert [one["count"] == 1 for one in found] == [matches(f, t) for t, f in pairs]
+    assert [row["count"] == 1 for row in found] == [matches(f, t) for t, f in pairs]
 
 
 def test_unused_hook_features_add_no_plan_operators(spark: SparkSession, tmp_path: Path) -> None:

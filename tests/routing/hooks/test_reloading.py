@@ -116,7 +116,7 @@ def test_a_running_router_switches_at_one_message(spark, broker, file, tmp_path)
     """No message is routed under both versions, so no consumer can see a duplicate or miss one."""
     broker.create_nodes("n1")
     broker.subscribe("c1", "#", "n1")
-    records = (one for one in broker.records(broker.topics.downlink("n1"), seconds=240) if one.value)
+    records = (record for record in broker.records(broker.topics.downlink("n1"), seconds=240) if record.value)
     seen: dict[int, set[str]] = {}
 
     def publish_until(topic):

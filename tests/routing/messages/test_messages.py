@@ -144,7 +144,7 @@ def test_the_data_source_matches_the_transform(spark: SparkSession, broker: Brok
     assert found.count() == MESSAGES + 1
     assert_df_equality(found, native, ignore_row_order=True, ignore_nullable=True)
     first = reader.option("end", '{"0": 0, "1": 1}').load().collect()
-    assert [one.topic for one in first] == ["city/ü"]
+    assert [message.topic for message in first] == ["city/ü"]
     assert reader.option("start", "2000-01-01T00:00Z").option("end", "latest").load().count() == MESSAGES + 1
     assert reader.option("start", "latest").load().limit(1).collect() == []
 

@@ -194,7 +194,7 @@ def test_the_command_prints_receivers(broker: Broker, tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stderr[-2000:]
     told = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
-    assert {(one["topic"], one["target"]) for one in told} == {
+    assert {(message["topic"], message["target"]) for message in told} == {
         ("city/oslo", "n1"), ("city/oslo", "d1"), ("city/rome", "n1"), ("city/rome", "n2"),
         ("city/oslo", "n9"), ("city/rome", "n9"),
     }  # fmt: skip

@@ -84,8 +84,11 @@ def test_assumed_routes_are_distinguished_from_logged_ones(
     # n1 already has this route, so another subscriber changes nothing. n9 does not.
     assert assume([added]) == {("node", "n1", 2)}
     assert assume([{**added, "node": "n9"}]) == {("node", "n1", 2), ("node", "n9", None)}
-    one, both = [{"client_id": "c1", "filter": "a"}], [{"client_id": c, "filter": "a"} for c in ("c1", "c2")]
-    assert assume([], one) == {("node", "n1", 2)}
+    single, both = (
+        [{"client_id": "c1", "filter": "a"}],
+        [{"client_id": c, "filter": "a"} for c in ("c1", "c2")],
+    )
+    assert assume([], single) == {("node", "n1", 2)}
     assert assume([], both) == set()
     assert assume([added], both) == {("node", "n1", None)}
 
@@ -97,13 +100,13 @@ def test_subscriptions_view(broker: Broker, table: Callable[..., DataFrame]) -> 
     assumed = Assumptions.of([{"client_id": "new", "filter": "$share/g/a", "node": "n9"}]).encode()
     found = {row.client_id: row for row in table(view="subscriptions", assume=assumed).collect()}
     assert set(found) == {"c1", "c3", "c4", "new"}
-    one, three, four, new = (found[client] for client in ("c1", "c3", "c4", "new"))
-    assert (one.filter, one.subscriber, one.node, one.qos, one.offset) == ("a", "node", "n2", 2, 2)
-    assert one.routes == [Row(kind="node", node="n2")]
+    first, three, four, new = (found[client] for client in ("c1", "c3", "c4", "new"))
+    assert (first.filter, first.subscriber, first.node, first.qos, first.offset) == ("a", "node", "n2", 2, 2)
+    assert first.routes == [Row(kind="node", node="n2")]
     assert three.routes == [Row(kind="node0", node="n2"), Row(kind="device", node="c3")]
     assert (four.share_group, four.online, four.routes) == ("g", False, [Row(kind="share", node="g")])
     assert (new.node, new.share_group, new.offset, new.changed_at) == ("n9", "g", None, None)
-    assert abs(one.changed_at.timestamp() - time.time()) < 3600
+    assert abs(first.changed_at.timestamp() - time.time()) < 3600
 
 
 def test_changes_as_a_batch_and_as_a_stream(

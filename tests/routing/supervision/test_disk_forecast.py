@@ -13,10 +13,10 @@ RATE = 250_000
 def hourly_states(total, days):
     """Until the disk is full, or for a month. One topic is kept for `days`, and one for four hours."""
     kept = {"all": days * DAY, "downlink": 4 * HOUR}
-    settings = {name: {"retention.ms": 1_000 * one, "segment.ms": 250 * one} for name, one in kept.items()}
+    settings = {name: {"retention.ms": 1_000 * size, "segment.ms": 250 * size} for name, size in kept.items()}
     forecast = DiskForecast(LogDirectory(1, "", total, total, {(name, 0): 0 for name in kept}), 0)
     for now in range(600, 30 * DAY, 600):
-        sizes = {(name, 0): RATE * min(now, one + now % (one // 4)) for name, one in kept.items()}
+        sizes = {(name, 0): RATE * min(now, size + now % (size // 4)) for name, size in kept.items()}
         if (free := total - sum(sizes.values())) <= 0:
             return
         forecast.add(LogDirectory(1, "", free, total, sizes), now)

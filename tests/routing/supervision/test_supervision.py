@@ -168,8 +168,8 @@ def test_a_record_that_is_too_large_is_dropped(spark: SparkSession, broker: Brok
         broker.publish("a", b"after the restart")
         broker.flush()
         assert any(
-            one.value == b"after the restart"
-            for one in broker.records(broker.topics.downlink("n1"), seconds=150)
+            record.value == b"after the restart"
+            for record in broker.records(broker.topics.downlink("n1"), seconds=150)
         )
 
 

@@ -34,7 +34,7 @@ def same(found: DataFrame, expected: DataFrame) -> None:
 
 def test_drop_in_band(spark: SparkSession) -> None:
     def given(*headers: Any) -> DataFrame:
-        return rows.publishes(spark, *({"headers": one} for one in headers))
+        return rows.publishes(spark, *({"headers": header} for header in headers))
 
     plain = [("qos", b"1")]
     broken = [("routes", b"{")]
@@ -96,11 +96,12 @@ def test_explain_clients(spark: SparkSession) -> None:
     subscriptions = spark.createDataFrame(
         [
             {
-                "client_id": one.client_id, "filter": one.filter, "share_group": one.share_group, "qos": one.qos,
-                "no_local": one.no_local,
-                "routes": [{"kind": kind, "node": node} for kind, node in routes_of(one)],
+                "client_id": subscription.client_id, "filter": subscription.filter,
+                "share_group": subscription.share_group, "qos": subscription.qos,
+                "no_local": subscription.no_local,
+                "routes": [{"kind": kind, "node": node} for kind, node in routes_of(subscription)],
             }
-            for one in held
+            for subscription in held
         ],
         SUBSCRIPTIONS_TABLE_DDL,
     )  # fmt: skip

@@ -54,7 +54,7 @@ url = {{ file = "missing" }}
 def own(kafka, unique):
     topics = KafkaTopics(unique("t"))
     broker, needed = Broker(kafka.bootstrap, topics), (topics.publishes, topics.inbox, topics.states)
-    broker.create(*(one for one in topics.shared(publish_partitions=3) if one.name in needed))
+    broker.create(*(topic for topic in topics.shared(publish_partitions=3) if topic.name in needed))
     return broker
 
 
@@ -118,15 +118,20 @@ class Scenario:
 
     def state(self, name):
         found = (
-            state_record.decode(one.key, one.value) for one in self.own.records_so_far(self.own.topics.states)
+            state_record.decode(record.key, record.value)
+            for record in self.own.records_so_far(self.own.topics.states)
         )
-        return {one.name: one for one in found}[name]
+        return {record.name: record for record in found}[name]
 
     def copies(self, broker, topic, partitions):
-        return [(number, one) for number in range(partitions) for one in broker.records_so_far(topic, number)]
+        return [
+            (number, record)
+            for number in range(partitions)
+            for record in broker.records_so_far(topic, number)
+        ]
 
     def has_all(self, *place):
-        return len({one.value for _, one in self.copies(*place) if one.value.isdigit()}) == self.published
+        return len({copy.value for _, copy in self.copies(*place) if copy.value.isdigit()}) == self.published
 
     def wait(self, holds):
         deadline = time.monotonic() + 90
@@ -136,7 +141,7 @@ class Scenario:
 
     def wait_for_delivery(self):
         self.wait(lambda: self.has_all(self.far, "readings", 3))
-        self.wait(lambda: len({one.payload for one in inbox(self.own)}) >= self.commanded)
+        self.wait(lambda: len({record.payload for record in inbox(self.own)}) >= self.commanded)
 
 
 def assert_complete_and_ordered(deliveries, count):
@@ -228,14 +233,14 @@ def test_nothing_is_lost_through_kills_and_outages(run, own):
     assert run.state("far").state == "stopped"
 
     for copies, total in ((readings, count), (run.copies(own, run.near, 1), run.published)):
-        found = [(dict(one.headers), one.value) for _, one in copies if one.value != b"x" * 4_000]
+        found = [(dict(copy.headers), copy.value) for _, copy in copies if copy.value != b"x" * 4_000]
         assert_complete_and_ordered(
             [(headers["topic"], value, headers["id"]) for headers, value in found], total
         )
-    assert all(int(one.key) == int(one.value) % SITES for _, one in readings)
-    assert len({(partition, one.key) for partition, one in readings}) == SITES
-    commands = [(one.topic, one.payload, one.properties.user_properties) for one in inbox(own)]
+    assert all(int(reading.key) == int(reading.value) % SITES for _, reading in readings)
+    assert len({(partition, reading.key) for partition, reading in readings}) == SITES
+    commands = [(record.topic, record.payload, record.properties.user_properties) for record in inbox(own)]
     assert_complete_and_ordered(commands, run.commanded)
     assert all(topic == f"devices/{int(payload) % SITES}/commands" for topic, payload, _ in commands)
     diverted = own.records_so_far(own.topics.of_diverted().name)
-    assert sorted(one.value for one in diverted) == [b"no key", b"x" * 4_000]
+    assert sorted(record.value for record in diverted) == [b"no key", b"x" * 4_000]

@@ -38,8 +38,8 @@ def event(offset: int, kind: EventKind, *offsets: int, client: str = "c") -> Row
 def listed(*rows: Row) -> Row:
     """One record in place of a message or an acknowledgement of each client."""
     is_event = len(rows[0]["headers"]) == 1
-    value = b"[%b]" % b",".join(one["value"] for one in rows) if is_event else rows[0]["value"]
-    return {**rows[0], "key": encode_list_key([one["key"] for one in rows], 7), "value": value}
+    value = b"[%b]" % b",".join(row["value"] for row in rows) if is_event else rows[0]["value"]
+    return {**rows[0], "key": encode_list_key([row["key"] for row in rows], 7), "value": value}
 
 
 def row(offset: int, key: bytes | None, value: bytes | None, headers: h.Headers | None) -> Row:

@@ -47,7 +47,7 @@ def unusual(rng, offset, earlier) -> Row:
         [
             *(routed(offset, key=key) for key in (None, b"", b"a\0", b"\xff", b"\xed\xa0\x80")),
             *(routed(offset, topic=topic) for topic in (None, b"\xff")),
-            *(routed(offset, filter=one) for one in (None, b"", b"\xff", b"\0t", PROBE_KEY.encode())),
+            *(routed(offset, filter=key) for key in (None, b"", b"\xff", b"\0t", PROBE_KEY.encode())),
             *(routed(offset, id=id) for id in (None, b"7", b"0:-1", b"0:+9", b"0:09", b"0:9\n", b"1:2:3")),
             *(routed(offset, id=encode_id(5, number)) for number in (2**63 - 1, 2**63)),
             routed(offset, before=acked),
@@ -109,17 +109,19 @@ def random_log(rng: random.Random) -> list[Row]:
 
 def plain_fold(start, rows, counts):
     fold = PartitionFold(start)
-    for one in rows:
-        headers = [(header["key"], header["value"]) for header in one["headers"] or ()]
+    for logged in rows:
+        headers = [(header["key"], header["value"]) for header in logged["headers"] or ()]
         try:
             if is_answer(headers):
                 fold.repeats.passed((marker := decode_route(headers)).partition, marker.offset)
             else:
-                fold.take_all(records := decode_all(one["offset"], one["key"], one["value"], headers))
+                fold.take_all(
+                    records := decode_all(logged["offset"], logged["key"], logged["value"], headers)
+                )
                 counts["messages"] += sum(isinstance(record, Message) for record in records)
         except RecordError:
             counts["unreadable"] += 1
-        fold.skip_to(one["offset"] + 1)
+        fold.skip_to(logged["offset"] + 1)
     counts.update(records=len(rows), repeats=fold.repeated)
     return fold.batch()
 
@@ -157,9 +159,9 @@ def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch, seed)
     position = None
     for written in store.batches:
         span = range(position.next_offset if position else 0, written.position.next_offset)
-        plain = plain_fold(position, [one for one in rows if one["offset"] in span], expected)
+        plain = plain_fold(position, [row for row in rows if row["offset"] in span], expected)
         assert replace(written, smallest_body=None) == plain
-        assert all(list(one.added) == sorted(one.added) for one in written.clients.values())
+        assert all(list(changes.added) == sorted(changes.added) for changes in written.clients.values())
         position = written.position
     assert position.next_offset == rows[-1]["offset"] + 1
     assert {name: counts[name] for name in expected} == dict(expected)
@@ -199,7 +201,7 @@ def test_an_acknowledgement_removes_a_received_mark_that_preceded_its_message(mo
 
 def test_markers_and_merged_acknowledgements_do_not_prevent_cancelling(monkeypatch):
     count = folding.STEP_RECORDS - 2
-    acked = listed(*(event(count + 1, EventKind.ACKED, *range(count), client=one) for one in "ab"))
+    acked = listed(*(event(count + 1, EventKind.ACKED, *range(count), client=letter) for letter in "ab"))
     rows = [*(routed(at, id=encode_id(0, at)) for at in range(count)), marker(count, count), acked]
     taken = []
     monkeypatch.setattr(folding, "_opened", lambda _settings: RecordingStore())

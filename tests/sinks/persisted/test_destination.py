@@ -42,8 +42,8 @@ def sink(request, monkeypatch):
 @pytest.mark.parametrize("sink", ["redis", "sqlite"], indirect=True)
 def test_each_drop_is_counted_with_its_reason(sink):
     sink.log.rows += map(message, range(2, 6))
-    for one in sink.log.rows[3:]:
-        one["headers"][:0] = [{"key": name, "value": b"1"} for name in ("message-expiry", "published-at")]
+    for row in sink.log.rows[3:]:
+        row["headers"][:0] = [{"key": name, "value": b"1"} for name in ("message-expiry", "published-at")]
     sink.attempt(6, 10)
     mark = sink.store.overflows(PARTITION)["c"].mark
     sink.log.rows += [
@@ -64,7 +64,7 @@ def test_each_drop_is_counted_with_its_reason(sink):
         if family.name.endswith(("dropped", "expired", "discarded"))
         for sample in family.samples
     } == {"dropped": 1, "discarded": 1, "ttl": 2, "message_expiry": 3}
-    assert {(one.name, one.reason): one.count for one in sink.writer.progress.ranking.top()} == {
+    assert {(entry.name, entry.reason): entry.count for entry in sink.writer.progress.ranking.top()} == {
         ("c", "queue_limit"): 1,
         ("c", "ttl"): 2,
         ("c", "message_expiry"): 3,

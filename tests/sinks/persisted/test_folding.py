@@ -71,7 +71,11 @@ def test_partitions_are_folded_independently(settings: StoreSettings, store: Sto
         answers = list(fold_partitions(arrow(rows, cut), FoldTask(settings, {1: 9} if cut == 2 else {})))
         outcomes = [decode_outcome(row) for answer in answers for row in answer.to_pylist()]
         lost = WriteFailure.POSITION_LOST if cut == 2 else None
-        assert [(one.partition, one.trouble) for one in outcomes] == [(0, None), (1, lost), (4, None)]
+        assert [(outcome.partition, outcome.trouble) for outcome in outcomes] == [
+            (0, None),
+            (1, lost),
+            (4, None),
+        ]
     assert [len(store.backlog(partition, "c").messages) for partition in (0, 1, 4)] == [5, 5, 5]
 
 
@@ -139,14 +143,14 @@ def test_large_messages_go_in_several_transactions(
 ) -> None:
     monkeypatch.setattr(folding, "CHUNK_BYTES", 500)
     kept: list[Row] = [message(offset, value=b"x" * 300) for offset in range(10)]
-    one = fold(settings, kept[:1]).counters.operations
-    assert fold(settings, kept, cut=4).counters.operations > 2 * one
+    for_first = fold(settings, kept[:1]).counters.operations
+    assert fold(settings, kept, cut=4).counters.operations > 2 * for_first
     assert held(store) == list(range(10))
     # Messages acknowledged in the same chunk do not count towards its size: one transaction.
     healthy = []
     for offset in range(10, 50, 2):
         healthy += [message(offset, value=b"x" * 300), event(offset + 1, EventKind.ACKED, offset)]
-    assert fold(settings, healthy).counters.operations <= one
+    assert fold(settings, healthy).counters.operations <= for_first
     assert held(store) == list(range(10))
 
 

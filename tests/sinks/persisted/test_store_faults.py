@@ -83,14 +83,14 @@ class Log:
         return {PARTITION: len(self.rows)}
 
     def records(self, _topic, _partition, start, end):
-        return [kafka_record(**one) for one in self.rows[start:end]]
+        return [kafka_record(**row) for row in self.rows[start:end]]
 
     def batches(self, *bounds):
         return filter(None, [self.records(*bounds)])
 
 
 def kafka_record(offset, key, value, headers, **_):
-    pairs = [(one["key"], one["value"]) for one in headers]
+    pairs = [(header["key"], header["value"]) for header in headers]
     return Message(offset=offset, key=key, value=value, headers=pairs)
 
 
@@ -105,7 +105,7 @@ class Sink:
     def restart(self):
         positions = self.destination.positions([PARTITION])
         self.writer = self.destination.writer(positions, Progress(), threading.Event())
-        self.writer.run = lambda batch, work: [one for rows in work(batch) for one in rows.to_pylist()]
+        self.writer.run = lambda batch, work: [row for rows in work(batch) for row in rows.to_pylist()]
         self.start = positions[PARTITION] or 0
 
     def attempt(self, end, cut, reads_ahead=False):
@@ -187,7 +187,7 @@ def simulate(server, seed, monkeypatch):
         if log.over_limit:
             return  # a failure while it trims can leave a queue's count of expired messages inexact
         for client, messages in kept.items():
-            lasting = sum("message-expiry" not in one.headers_text for one in messages)
+            lasting = sum("message-expiry" not in message.headers_text for message in messages)
             assert store.waiting(PARTITION, client).messages == lasting, f"seed {seed}: the index of expiries"
 
 

@@ -166,12 +166,14 @@ def test_pages_cover_a_topic_despite_gaps_and_large_messages(store: MessageStore
     store.drop_older(1)
     wanted, seen = MessageRange("a/b", limit=4, newest=newest), []
     while found := (page := store.page(wanted, 2_000)).messages:
-        assert len(found) == 1 or (len(found) <= 4 and sum(len(one.payload) for one in found) <= 2_000)
+        assert len(found) == 1 or (
+            len(found) <= 4 and sum(len(message.payload) for message in found) <= 2_000
+        )
         if newest:
             seen, wanted = found + seen, replace(wanted, to_offset=found[0].offset)
         else:
             seen, wanted = seen + found, replace(wanted, from_offset=found[-1].offset + 1)
-    assert [one.offset for one in seen] == [n + 1 for n in range(40) if n % 5]
+    assert [message.offset for message in seen] == [n + 1 for n in range(40) if n % 5]
     assert page == TopicPage([], 2, 40)
     assert store.page(MessageRange("a/b", from_offset=(1 << 63) - 1), 1) == page
     assert store.page(MessageRange("unknown"), 1) == TopicPage([], None, None)
@@ -180,7 +182,7 @@ def test_pages_cover_a_topic_despite_gaps_and_large_messages(store: MessageStore
 def test_topics_are_searched_literally_and_paged(store: MessageStore) -> None:
     def names(search, offset=0, limit=10):
         total, found = store.topics(search, offset, limit)
-        return total, [one.topic for one in found]
+        return total, [message.topic for message in found]
 
     store.write(0, None, 4, [message(n, topic) for n, topic in enumerate(["c/X", "a/x", "b%", "d"])])
     assert names("", 1, 2) == (4, ["b%", "c/X"])

@@ -44,7 +44,7 @@ def reporting(counters, role="combined", interval=60.0):
 
 def written(link, log):
     decode = state_record.decode if log is Log.STATES else historical_record.decode
-    return [decode(one.key, one.value) for one in link.appended if one.log is log]
+    return [decode(record.key, record.value) for record in link.appended if record.log is log]
 
 
 async def test_rates_cover_the_time_since_the_previous_record():
@@ -58,7 +58,7 @@ async def test_rates_cover_the_time_since_the_previous_record():
     assert first.messages.in_per_s == first.messages.out_per_s == 0
     assert last.messages.dropped_per_s == last.messages.in_per_s > 0
     assert last.messages.out_per_s == pytest.approx(2 * last.messages.in_per_s, abs=0.2)
-    assert [(one.name, one.reason, one.count) for one in last.most_dropped] == [("a", "dropped_slow", 5)]
+    assert [(drop.name, drop.reason, drop.count) for drop in last.most_dropped] == [("a", "dropped_slow", 5)]
     assert (first.is_stopped, last.is_stopped) == (False, True)
     assert (last.node, last.boot, last.connections, last.subscriptions) == ("gw1", "boot", 2, 4)
     assert last.counters == counters.as_dict()
@@ -90,7 +90,10 @@ async def test_system_values(role, monkeypatch):
     _, link = reporting(
         Counters(connects=3, publishes=5, deliveries=7, dropped_large=1, forbidden_publishes=2), role
     )
-    values = {one.topic.removeprefix("$SYS/brokers/gw1/"): one.payload.decode() for one in link.published}
+    values = {
+        message.topic.removeprefix("$SYS/brokers/gw1/"): message.payload.decode()
+        for message in link.published
+    }
     expected = {
         "version": "1.2",
         "role": role,

@@ -116,9 +116,9 @@ class Connection:
             )
             return [record for record in records if isinstance(record, persisted_record.Message)]
         return [
-            persisted_record.decode(one.offset(), key, one.value(), one.headers())
-            for one in log[start:]
-            if self.reading.take(one.offset(), decode_route(one.headers())) is RecordKind.NEW
+            persisted_record.decode(record.offset(), key, record.value(), record.headers())
+            for record in log[start:]
+            if self.reading.take(record.offset(), decode_route(record.headers())) is RecordKind.NEW
         ]
 
     def _announce(self, online):
@@ -220,8 +220,10 @@ class Members:
 
     def sink(self):
         fold = PartitionFold(self.store.partition_position(0))
-        for one in self.logs[TOPICS.persisted][fold.next_offset :]:
-            fold.take(persisted_record.decode(one.offset(), one.key(), one.value(), one.headers()))
+        for record in self.logs[TOPICS.persisted][fold.next_offset :]:
+            fold.take(
+                persisted_record.decode(record.offset(), record.key(), record.value(), record.headers())
+            )
         if fold.clients:
             self.store.write(0, fold.batch())
 
@@ -270,9 +272,9 @@ class Members:
             elif isinstance(effect, Subscribe):
                 self.announce(effect.client_id, online=False)
             if isinstance(effect, Subscribe | Unsubscribe):
-                one = self.connections[effect.client_id]
-                if one.is_open and one.is_member:  # its node undoes what a former owner writes
-                    self.announce(one.client_id, online=True)
+                connection = self.connections[effect.client_id]
+                if connection.is_open and connection.is_member:  # its node undoes what a former owner writes
+                    self.announce(connection.client_id, online=True)
 
     def _new_owner(self):
         ranges = OffsetRangeReader(self.context.kafka, TOPICS.persisted)
@@ -287,7 +289,7 @@ class Members:
         fences = SimpleNamespace(update=lambda *_: None)
         made = owner.Owner(self.context, liveness, writer, fences, RecentTombstones(), returns)
         made._removal_gate = SimpleNamespace(
-            advance=lambda some: [(one.begin_wait(), one.release()) for one in some]
+            advance=lambda some: [(record.begin_wait(), record.release()) for record in some]
         )
         return made
 

@@ -87,7 +87,7 @@ def test_the_progress_stays_small_however_many_jobs_lie_between_other_messages(s
     member.close(NEVER)
     assert returned(world) == list(range(2, 52_000))
     key = session_record.progress_key("stays")
-    [stored] = [one.value() for one in world.latest(TOPICS.sessions, 0, 0, None) if one.key() == key]
+    [stored] = [record.value() for record in world.latest(TOPICS.sessions, 0, 0, None) if record.key() == key]
     assert len(stored) < 500_000
     assert len(session_record.decode(key, stored).returned) == 1
 

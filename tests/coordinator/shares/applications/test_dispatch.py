@@ -31,7 +31,7 @@ def test_a_returned_message_is_only_for_its_group_and_never_a_duplicate():
         partition.take(at, b"", headers((SOURCES, id), filter=group))
         for at, (id, group) in enumerate(records)
     ]
-    assert [one and one.offset for one in taken] == [0, None, 2]
+    assert [message and message.offset for message in taken] == [0, None, 2]
     assert partition.deduplication == GroupDeduplication()
 
 

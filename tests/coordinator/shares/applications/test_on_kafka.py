@@ -127,8 +127,10 @@ def entity(cluster: Cluster) -> str:
 
 @pytest.fixture
 async def two(start: Starting) -> tuple[tuple[Gateway, MqttAddress], tuple[Gateway, MqttAddress]]:
-    one, other = await asyncio.gather(*(start(node, application_clients="app.*") for node in ("gw1", "gw2")))
-    return one, other
+    first, other = await asyncio.gather(
+        *(start(node, application_clients="app.*") for node in ("gw1", "gw2"))
+    )
+    return first, other
 
 
 @pytest.mark.long_repeats
@@ -157,10 +159,10 @@ async def test_each_message_goes_to_one_member(
 ) -> None:
     router, members = Router(cluster), Members()
     router.write(20)  # before anybody has subscribed
-    (_, one), (_, other) = two
+    (_, here), (_, other) = two
     async with (
-        members.member(one, unique("app"), granted) as a,
-        members.member(one, unique("app"), granted) as b,
+        members.member(here, unique("app"), granted) as a,
+        members.member(here, unique("app"), granted) as b,
         members.member(other, unique("app"), granted) as c,
     ):
         await balanced(cluster, 2)
@@ -194,9 +196,9 @@ async def test_messages_wait_while_no_member_is_connected(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
 ) -> None:
     router, members = Router(cluster), Members()
-    (_, one), (_, other) = two
+    (_, here), (_, other) = two
     a, b = unique("app"), unique("app")
-    async with members.member(one, a) as first, members.member(one, b) as second:
+    async with members.member(here, a) as first, members.member(here, b) as second:
         assert router.write(10) == await members.take(10)
         await first.leave()
         alone = router.write(10)
@@ -257,8 +259,8 @@ async def test_a_member_that_unsubscribes_gets_no_more(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
 ) -> None:
     router, members = Router(cluster), Members()
-    (_, one), (_, other) = two
-    async with members.member(one, unique("app")) as first, members.member(other, unique("app")) as second:
+    (_, here), (_, other) = two
+    async with members.member(here, unique("app")) as first, members.member(other, unique("app")) as second:
         await balanced(cluster, 2)
         assert router.write(20) == await members.take(20)
         had = len(first.numbers)
@@ -286,8 +288,8 @@ async def test_an_uncommitted_batch_is_delivered_once(
 
     monkeypatch.setattr(Transaction, "send_offsets", fail)
     router, members = Router(cluster), Members()
-    (_, one), (_, other) = two
-    async with members.member(one, unique("app")), members.member(other, unique("app")):
+    (_, here), (_, other) = two
+    async with members.member(here, unique("app")), members.member(other, unique("app")):
         assert router.write(60) == await members.take(60)
         assert router.write(8) == await members.take(8)
         assert not left
@@ -299,8 +301,8 @@ async def test_an_uncommitted_batch_is_delivered_once(
 async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, start, unique, monkeypatch):
     members, name = Members(), unique("app")
     monkeypatch.setattr(Destinations, "unavailable", lambda *_: {cluster.topics.application(name)})
-    _, one = await start("gw1", application_clients="app.*")
-    async with members.member(one, name) as skipped, members.member(one, unique("app")):
+    _, address = await start("gw1", application_clients="app.*")
+    async with members.member(address, name) as skipped, members.member(address, unique("app")):
         assert Router(cluster).write(20) == await members.take(20)
         assert not skipped.numbers
 
@@ -311,10 +313,10 @@ async def test_records_of_a_recreated_share_topic_are_not_duplicates(
 ) -> None:
     """Its offsets restart, so they overlap with those of the deleted topic."""
     members = Members()
-    _, one = await start("gw1", application_clients="app.*")
+    _, address = await start("gw1", application_clients="app.*")
     name = unique("app")
     router = Router(cluster)
-    async with members.member(one, name) as here:
+    async with members.member(address, name) as here:
         assert router.write(40) == await members.take(40)
         await here.leave()
     admin = AdminClient({"bootstrap.servers": cluster.kafka})
@@ -325,7 +327,7 @@ async def test_records_of_a_recreated_share_topic_are_not_duplicates(
     await_empty(cluster.kafka, fresh)
     router = Router(cluster)
     router.written = 40
-    async with members.member(one, name):
+    async with members.member(address, name):
         assert router.write(8) == await members.take(8)
 
 

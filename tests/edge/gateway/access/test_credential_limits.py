@@ -78,7 +78,7 @@ async def test_the_oldest_client_ids_keep_their_connections(gateway):
             assert await gateway.code(gateway.connect(name, user_name="ann")) == ReasonCode.QUOTA_EXCEEDED
             assert await gateway.code(gateway.connect("bob", V3_1_1, user_name="ann")) == 3
             refused += 1
-        assert {one for one in gateway.sockets if gateway.state(one) is State.CONNECTED} == {
+        assert {socket for socket in gateway.sockets if gateway.state(socket) is State.CONNECTED} == {
             bob,
             *connected.values(),
         }

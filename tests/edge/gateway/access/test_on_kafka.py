@@ -229,7 +229,9 @@ async def test_passwords_and_authentication_data_never_enter_kafka(start, cluste
             secrets += [first, proof, (await packet_of(raw)).properties.authentication_data.decode()]
     stored = await asyncio.to_thread(all_records, cluster)
     assert "carol" in stored
-    assert [one for one in secrets if one in stored or b64encode(one.encode()).decode() in stored] == []
+    assert [
+        secret for secret in secrets if secret in stored or b64encode(secret.encode()).decode() in stored
+    ] == []
 
 
 async def test_a_blocked_range_applies_on_gateways_and_edges(

@@ -27,7 +27,7 @@ async def test_each_filter_is_allowed_or_rejected_alone(form: str) -> None:
     assert [filter for filter, _ in harness.log.records] == [asked[0], asked[3]]
     [made] = harness.told
     assert isinstance(made, Subscribed)
-    assert [one.filter for one in made.subscriptions] == [asked[0], asked[3]]
+    assert [subscription.filter for subscription in made.subscriptions] == [asked[0], asked[3]]
 
 
 async def test_revoked_filters_are_unsubscribed() -> None:
@@ -63,7 +63,7 @@ async def test_an_administrator_is_not_bound_by_the_clients_rules() -> None:
     assert sorted(harness.local.filters(connection)) == ["b", "nobody"]
     [made] = harness.told
     assert isinstance(made, Subscribed)
-    assert all(one.by_administrator for one in made.subscriptions)
+    assert all(subscription.by_administrator for subscription in made.subscriptions)
     kept = made.subscriptions
     other, back = Harness(), FakeClient("a")
     resume(other, back, kept)

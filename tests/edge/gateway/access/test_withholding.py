@@ -71,8 +71,8 @@ async def test_live_messages(qos):
     here.fanout.take(
         [fanout.Record(fanout.Sent((0, at), topic, qos), "#") for at, topic in enumerate(topics)]
     )
-    assert [one.topic for one in client.publishes()] == ["a/b"]
-    assert [one.topic for one in other.publishes()] == topics
+    assert [message.topic for message in client.publishes()] == ["a/b"]
+    assert [message.topic for message in other.publishes()] == topics
 
 
 async def test_retained_messages():

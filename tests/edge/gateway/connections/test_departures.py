@@ -22,7 +22,9 @@ async def test_a_connected_client_is_answered_before_all_ends_are_handled():
     assert bystander.read() == [PingResp()]
     assert 0 < handler.ended.call_count < 100
     await eventually(lambda: handler.ended.call_count == 300, "all have ended")
-    assert [call.args[0] for call in handler.ended.call_args_list] == [one.connection for one in lost]
+    assert [call.args[0] for call in handler.ended.call_args_list] == [
+        connection.connection for connection in lost
+    ]
     assert all(call.args[1].will_wanted for call in handler.ended.call_args_list)
 
 

@@ -69,7 +69,9 @@ class Gateway(Setting):
             while len(came) < count:
                 await self.run()
                 packets = self.socket.read()
-                self.socket.send(*(reply for one in packets if type(one) is Publish for reply in answer(one)))
+                self.socket.send(
+                    *(reply for packet in packets if type(packet) is Publish for reply in answer(packet))
+                )
                 came += packets
         return came
 
@@ -101,7 +103,7 @@ async def test_the_answer_to_a_pipelined_packet_follows_the_last_copy(qos, packe
     gateway = Gateway(receive_maximum=100)
     gateway.socket.send(subscribe(qos), packet)
     came = await gateway.receive(COUNT + 2, acknowledge)
-    assert [type(one) for one in came] == [SubAck, *[Publish] * COUNT, answer]
+    assert [type(packet) for packet in came] == [SubAck, *[Publish] * COUNT, answer]
 
 
 async def test_a_ping_after_the_suback_is_answered_after_the_last_copy():
@@ -123,7 +125,7 @@ async def test_a_client_may_answer_each_copy_with_more_than_the_usual_backlog():
     gateway.socket.send(subscribe(1))
     await gateway.receive(COUNT + 1, delete)
     await gateway.run()
-    assert [one.topic for one in gateway.published] == [one.topic for one in seen]
+    assert [message.topic for message in gateway.published] == [event.topic for event in seen]
 
 
 @pytest.mark.usefixtures("impatient")
@@ -131,10 +133,10 @@ async def test_a_client_that_does_not_acknowledge_is_answered_and_then_gets_the_
     gateway = Gateway(50, receive_maximum=5)
     gateway.socket.send(subscribe(1), subscribe(1, "t/0", 2), PUBLISH)
     came = await gateway.receive(8)
-    assert [type(one) for one in came] == [SubAck, *[Publish] * 5, SubAck, PubAck]
+    assert [type(packet) for packet in came] == [SubAck, *[Publish] * 5, SubAck, PubAck]
     gateway.socket.send(PUBLISH, PingReq())  # it waits only once
     assert gateway.socket.read() in ([PubAck(9), PingResp()], [PingResp(), PubAck(9)])
-    gateway.socket.send(*(PubAck(one.packet_id) for one in came[1:6]))
+    gateway.socket.send(*(PubAck(packet.packet_id) for packet in came[1:6]))
     assert len(await gateway.receive(46, acknowledge)) == 46
 
 

@@ -31,7 +31,9 @@ async def test_a_client_that_pauses_gets_everything_in_order():
         assert deliver(client, qos=number % 3, topic=str(number))
     client.send(PingReq())
     *messages, last = client.read()
-    assert [(one.topic, one.payload) for one in messages] == [(str(number), PICTURE) for number in range(60)]
+    assert [(message.topic, message.payload) for message in messages] == [
+        (str(number), PICTURE) for number in range(60)
+    ]
     assert last == PingResp()
 
 

@@ -23,7 +23,7 @@ async def test_only_the_clients_that_hold_the_most_are_disconnected():
             for client in receivers:
                 client.core.deliver(message, 1)
         await asyncio.sleep(0)
-        return [one.client_id for one in clients if one.core.state is State.CLOSED]
+        return [client.client_id for client in clients if client.core.state is State.CLOSED]
 
     assert await deliver(3, clients) == []
     assert await deliver(3, clients[:1]) == []

@@ -61,7 +61,7 @@ class FakeClient:
 
     def publishes(self) -> list[Publish]:
         """What the client got."""
-        return [one for one in read_all(self.core.data_to_send(), V5) if isinstance(one, Publish)]
+        return [packet for packet in read_all(self.core.data_to_send(), V5) if isinstance(packet, Publish)]
 
 
 @dataclass(frozen=True)
@@ -219,11 +219,11 @@ class Router:
         """`late` is a filter that it knows of from a message on."""
         return cls(
             [
-                (number, one, filter)
-                for number, one in enumerate(sent)
+                (number, message, filter)
+                for number, message in enumerate(sent)
                 if number >= begins
                 for filter in filters
-                if matches(filter, one.topic) and (filter != late or number >= knows)
+                if matches(filter, message.topic) and (filter != late or number >= knows)
             ]
         )
 
@@ -301,17 +301,17 @@ async def check(run: Run, records: Iterable[tuple[int, Sent, str]]) -> None:
     for client in "cd":
         got = here.got(client)
         for number, sent in enumerate(run.sent):
-            mine = [one for one in got if one[0] == b"%d:%d" % sent.place]
+            mine = [packet for packet in got if packet[0] == b"%d:%d" % sent.place]
             expect(client, number, sent, mine, run)
         for partition in (0, 1):
             # Two topics may be reordered if only one router knew the filter; no order is guaranteed then.
             for topic in ("a/b", "a/c", "b"):
                 places = [
-                    b"%d:%d" % one.place
-                    for one in run.sent
-                    if one.place[0] == partition and one.topic == topic
+                    b"%d:%d" % message.place
+                    for message in run.sent
+                    if message.place[0] == partition and message.topic == topic
                 ]
-                assert (came := [one[0] for one in got if one[0] in places]) == sorted(came)
+                assert (came := [packet[0] for packet in got if packet[0] in places]) == sorted(came)
 
 
 def expect(client: str, number: int, sent: Sent, mine: list[Got], run: Run) -> None:
@@ -332,18 +332,24 @@ def expect(client: str, number: int, sent: Sent, mine: list[Got], run: Run) -> N
 def by(held: dict[str, Subscription], client: str, sent: Sent) -> tuple[int, bool, tuple[int, ...]] | None:
     """The expected QoS, RETAIN and identifiers; None for no copy."""
     counting: Collection[Subscription] = [
-        one
-        for filter, one in held.items()
-        if matches(filter, sent.topic) and not (one.no_local and client == sent.publisher)
+        subscription
+        for filter, subscription in held.items()
+        if matches(filter, sent.topic) and not (subscription.no_local and client == sent.publisher)
     ]
     if not counting:
         return None
-    qos = min(sent.qos, max(one.qos for one in counting))
-    retain = sent.retain and any(one.retain_as_published for one in counting)
+    qos = min(sent.qos, max(subscription.qos for subscription in counting))
+    retain = sent.retain and any(subscription.retain_as_published for subscription in counting)
     return (
         qos,
         retain,
-        tuple(sorted(one.subscription_id for one in counting if one.subscription_id is not None)),
+        tuple(
+            sorted(
+                subscription.subscription_id
+                for subscription in counting
+                if subscription.subscription_id is not None
+            )
+        ),
     )
 
 

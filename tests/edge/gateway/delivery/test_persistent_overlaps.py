@@ -38,20 +38,20 @@ def routed(
     """What a router writes for the client: (to its gateway's downlink, to the log)."""
     downlink: list[tuple[Sent, str]] = []
     log: list[tuple[Sent, str]] = []
-    for one in sent:
+    for message in sent:
         for filter in order:
-            if filter in held and matches(filter, one.topic):
+            if filter in held and matches(filter, message.topic):
                 record = SubscriptionRecord("c", filter, "gw", held[filter].qos, kind=DEVICE_KIND)
-                kinds = {kind for kind, _ in routes_of(record) if takes(kind, one.qos)}
+                kinds = {kind for kind, _ in routes_of(record) if takes(kind, message.qos)}
                 assert kinds <= {NODE, NODE0, DEVICE}
-                (log if DEVICE in kinds else downlink).extend([(one, filter)] if kinds else [])
+                (log if DEVICE in kinds else downlink).extend([(message, filter)] if kinds else [])
     return downlink, log
 
 
 MESSAGES = st.lists(
     st.tuples(st.sampled_from(["a/b", "a/c", "b"]), st.integers(0, 2), st.sampled_from("cp"), st.booleans()),
     max_size=8,
-).map(lambda fields: [Sent((0, number), *one) for number, one in enumerate(fields)])
+).map(lambda fields: [Sent((0, number), *field) for number, field in enumerate(fields)])
 ORDERS = st.permutations(["a/b", "a/+", "a/#", "#", "+/b", "b"])
 
 
@@ -86,17 +86,21 @@ async def check(
     routers = [routed(sent, held, first), routed(sent[again:], held, second)]
     downlink = [record for router in routers for record in router[0]]
     log = [record for router in routers for record in router[1]]
-    for one, filter in downlink[:behind]:
-        here.take(one, filter)
+    for message, filter in downlink[:behind]:
+        here.take(message, filter)
     repeats = Repeats()
-    for offset, (one, filter) in enumerate(log):
-        if not repeats.is_repeat(*one.place, "c", filter):
-            record = Record(one, filter)
-            feed.take(Message(offset, "c", *one.place, one.topic, filter, record.payload, record.all_headers))
-    for one, filter in downlink[behind:]:
-        here.take(one, filter)
+    for offset, (message, filter) in enumerate(log):
+        if not repeats.is_repeat(*message.place, "c", filter):
+            record = Record(message, filter)
+            feed.take(
+                Message(
+                    offset, "c", *message.place, message.topic, filter, record.payload, record.all_headers
+                )
+            )
+    for message, filter in downlink[behind:]:
+        here.take(message, filter)
     came = [shown(packet) for packet in client.packets() if isinstance(packet, Publish)]
-    wanted = [(b"%d:%d" % one.place, by(held, "c", one)) for one in sent]
+    wanted = [(b"%d:%d" % message.place, by(held, "c", message)) for message in sent]
     assert sorted(came) == sorted((payload, *terms) for payload, terms in wanted if terms is not None)
     for in_log in (True, False):
         payloads = [payload for payload, qos, *_ in came if bool(qos) is in_log]

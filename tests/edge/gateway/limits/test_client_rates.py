@@ -152,19 +152,19 @@ async def test_a_device_has_a_separate_rate_for_persisted_messages() -> None:
 
 async def test_the_total_rate_counts_both_directions_but_delays_no_delivery() -> None:
     harness = Limited(total_rate_enabled=True, total_rate_config="4:8")
-    one, other = harness.connected(), harness.connected(client_id="other")
-    assert take(one.incoming, harness.now)
+    first, other = harness.connected(), harness.connected(client_id="other")
+    assert take(first.incoming, harness.now)
     assert other.outflow is not None
     assert other.outflow.take()
     send(other, *range(4))
     assert got(other) == [0, 1, 2, 3]
-    assert not take(one.incoming, harness.now)
+    assert not take(first.incoming, harness.now)
     await harness.pass_time(4)  # two tokens refill, but six of four were spent
-    assert not take(one.incoming, harness.now)
+    assert not take(first.incoming, harness.now)
     assert not other.outflow.take()
     await harness.pass_time(2.1)
     assert other.outflow.take()
-    assert not take(one.incoming, harness.now)
+    assert not take(first.incoming, harness.now)
 
 
 async def test_no_limiter_is_created_without_limits() -> None:

@@ -54,13 +54,13 @@ async def end(address: MqttAddress, client_id: str) -> None:
 @pytest.mark.mqtt(v3="3.2.2-4 3.2.2-5", v5="3.2.2-7")
 async def test_quotas_are_cluster_wide(start: Starting, unique: Callable[[str], str]) -> None:
     quotas: dict[str, Any] = {"sessions_limit": 6, "applications_limit": 1, "application_clients": "app.*"}
-    (_, one), (_, other) = await asyncio.gather(start("gw1", **quotas), start("gw2", **quotas))
-    where = (one, other)
-    application = await join(one, unique("app"), 300)
+    (_, first), (_, other) = await asyncio.gather(start("gw1", **quotas), start("gw2", **quotas))
+    where = (first, other)
+    application = await join(first, unique("app"), 300)
     devices = [await join(where[number % 2], unique(f"q{number}"), 300) for number in range(4)]
-    assert "0x97" in await refused((other, one), lambda: unique("app"))
+    assert "0x97" in await refused((other, first), lambda: unique("app"))
     assert "0x97" in await refused(where, lambda: unique("more"))
-    assert "0x88" in await rejection(one, unique("more"), version=V3_1_1)  # return code 3
+    assert "0x88" in await rejection(first, unique("more"), version=V3_1_1)  # return code 3
 
     name = devices[0]._name
     devices[0].drop()
@@ -70,7 +70,7 @@ async def test_quotas_are_cluster_wide(start: Starting, unique: Callable[[str], 
     assert "0x97" in await rejection(other, unique("more"))
 
     for device in devices:
-        await end(one, device._name)
+        await end(first, device._name)
     async with asyncio.timeout(_TIMEOUT):
         while await rejection(other, unique("late")):  # until the ends have been seen there
             await application.ping()

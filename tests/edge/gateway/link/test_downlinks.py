@@ -23,7 +23,9 @@ async def test_no_burst_waits_for_the_fetch_of_other_topics(kafka, unique, kind)
     own = [topic for topic in topics.of_edge("edge") if topic.name != topics.uplink("edge")]
     create_topics(kafka.bootstrap, own, replication=1)
     await_leaders(kafka.bootstrap, own)
-    messages, answers = open_downlinks(kafka.bootstrap, topics, "edge", [one.name for one in own], RACING)
+    messages, answers = open_downlinks(
+        kafka.bootstrap, topics, "edge", [record.name for record in own], RACING
+    )
     downlinks = messages if kind == "messages" else answers
     producer, arrived = new_producer(kafka.bootstrap), asyncio.Queue()
 

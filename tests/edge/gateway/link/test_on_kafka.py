@@ -25,8 +25,10 @@ async def published(cluster, topic):
         name = cluster.topics.publishes
         offsets = Offsets(cluster.kafka, committed=False)
         reader = RangeReader(cluster.kafka)
-        records = [one for n, end in offsets.ends(name).items() for one in reader.records(name, n, 0, end)]
-        return [one.value().decode() for one in records if one.key() == topic.encode()]
+        records = [
+            record for n, end in offsets.ends(name).items() for record in reader.records(name, n, 0, end)
+        ]
+        return [record.value().decode() for record in records if record.key() == topic.encode()]
 
     return await asyncio.to_thread(read)
 
@@ -46,7 +48,9 @@ async def test_publishes_move_once_and_in_order_whatever_happens_to_the_coordina
     commit, failures = Commits.commit, ["before", "after"]
 
     def failing(self, batch, decided):
-        failure = failures.pop() if failures and any(one.publishes for one in decided.values()) else None
+        failure = (
+            failures.pop() if failures and any(effects.publishes for effects in decided.values()) else None
+        )
         if failure != "before":
             commit(self, batch, decided)
         if failure:

@@ -42,7 +42,7 @@ def edge_part(cluster, kafka, shift, settings=None):
 def records_of(cluster, topic):
     offsets = Offsets(cluster.kafka)
     reader = RangeReader(cluster.kafka)
-    return [one for n, end in offsets.ends(topic).items() for one in reader.records(topic, n, 0, end)]
+    return [record for n, end in offsets.ends(topic).items() for record in reader.records(topic, n, 0, end)]
 
 
 async def check_times(cluster, since_ms, payloads):
@@ -51,12 +51,12 @@ async def check_times(cluster, since_ms, payloads):
     async with asyncio.timeout(60):
         while found.keys() != payloads:
             records = await asyncio.to_thread(records_of, cluster, cluster.topics.publishes)
-            found = {one.value(): one for one in records if one.key().startswith(b"t/")}
+            found = {record.value(): record for record in records if record.key().startswith(b"t/")}
     uplink = await asyncio.to_thread(records_of, cluster, cluster.topics.uplink("edge"))
-    dated = [one.timestamp()[1] for one in uplink if one.timestamp()[1] >= 0]
+    dated = [record.timestamp()[1] for record in uplink if record.timestamp()[1] >= 0]
     assert dated
-    messages = [publish_record.decode(one.key(), b"", record_headers(one)) for one in found.values()]
-    dated += [one.properties.published_at_ms for one in messages]
+    messages = [publish_record.decode(record.key(), b"", record_headers(record)) for record in found.values()]
+    dated += [message.properties.published_at_ms for message in messages]
     with open_cluster(ClusterSettings(cluster.kafka, cluster.topics.prefix)) as observed:
         await eventually(lambda: observed.nodes == ["edge", "gw"], "the edge's state")
         edge, _ = nodes_of(observed.states.view)
@@ -77,7 +77,7 @@ async def test_an_edge_goes_by_the_time_of_the_cluster(cluster, start, tmp_path,
         assert await peer.publish("t/far", "far", retain=True, properties=EXPIRING) == 0
         await peer.subscribe("t/+")
         copies = await peer.take(2, 30)
-        assert all(300 < one.properties.message_expiry_interval <= 600 for one in copies)
+        assert all(300 < copy.properties.message_expiry_interval <= 600 for copy in copies)
         for number, address in enumerate((near, far, near)):  # the newest CONNECT wins
             assert present(await within(join(address, "mover", 60))) == (number > 0)
         await check_times(cluster, since_ms, {b"near", b"far"})

@@ -28,7 +28,9 @@ class Site:
         self.ends = []
 
     def load(self, lists, *authorities):
-        self.ca.write_bytes(b"".join(one.own.certificate.read_bytes() for one in authorities or [self.root]))
+        self.ca.write_bytes(
+            b"".join(authority.own.certificate.read_bytes() for authority in authorities or [self.root])
+        )
         self.crl.write_bytes(lists)
         self.certificates = Certificates("TLS", self.files)
         return self.certificates
@@ -174,7 +176,7 @@ def test_a_revoked_intermediate_is_rejected_wherever_it_comes_from(site):
 def test_an_intermediate_alone_vouches_for_its_own_clients(site, tmp_path):
     other = Authority(tmp_path / "other", "other")
     below = Authority(tmp_path / "below", "below", above=other)
-    lists = b"".join(one.revocation_list() for one in (site.root, site.factory, below))
+    lists = b"".join(authority.revocation_list() for authority in (site.root, site.factory, below))
     site.load(lists, site.factory, other, below)
     device, foreign = site.factory.issue("device"), below.issue("foreign")
     assert site.chain(device) == (device.der, site.factory.own.der)

@@ -103,4 +103,4 @@ def test_only_old_values_are_forgotten(monkeypatch) -> None:
     monkeypatch.setattr(last_sent, "epoch_ms", lambda: epoch_ms() + last_sent.IN_TRANSIT_MS)
     newest.record_if_current(live(2, "new"), held("#"), retain=True)
     newest.forget_old()
-    assert [one.topic for one in newest.stored()] == ["new"]
+    assert [value.topic for value in newest.stored()] == ["new"]

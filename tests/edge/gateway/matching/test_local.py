@@ -64,7 +64,7 @@ def test_finds_every_filter_that_matches(changes: list[tuple[bool, str]], topics
         for topic in topics:  # cached results too
             found = local.matching(topic)
             assert len(found) == len(set(found))
-            assert set(found) == {one for one in held if matches(one, topic)}
+            assert set(found) == {subscription for subscription in held if matches(subscription, topic)}
 
 
 def test_shared_filters_are_kept_separate() -> None:

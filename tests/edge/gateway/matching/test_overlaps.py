@@ -13,11 +13,11 @@ Q0, Q1, Q2 = Subscription(0), Subscription(1), Subscription(2)
 
 def found(*matching: Subscription, is_own: bool = False) -> tuple[int, bool, tuple[int, ...]] | None:
     """QoS, whether RETAIN is as published, identifiers."""
-    one = together(matching, 1, 7, is_own=is_own)
-    if one is None:
+    merged = together(matching, 1, 7, is_own=is_own)
+    if merged is None:
         return None
-    assert not one.subscription.no_local
-    return one.subscription.qos, one.subscription.retain_as_published, one.identifiers
+    assert not merged.subscription.no_local
+    return merged.subscription.qos, merged.subscription.retain_as_published, merged.identifiers
 
 
 @pytest.mark.parametrize(
@@ -28,9 +28,9 @@ def test_the_highest_qos_applies(matching: tuple[Subscription, ...], qos: int) -
 
 
 def test_all_subscription_identifiers_are_included() -> None:
-    one, other = Subscription(0, subscription_id=1), Subscription(0, subscription_id=268_435_455)
-    assert found(one, Q1, other) == (1, False, (1, 268_435_455))
-    assert found(one, one) == (0, False, (1, 1))  # as section 3.3.4 has it
+    first, other = Subscription(0, subscription_id=1), Subscription(0, subscription_id=268_435_455)
+    assert found(first, Q1, other) == (1, False, (1, 268_435_455))
+    assert found(first, first) == (0, False, (1, 1))  # as section 3.3.4 has it
 
 
 def test_retain_as_published_applies_if_any_filter_sets_it() -> None:
@@ -71,7 +71,7 @@ def local() -> LocalSubscriptions[str]:
 def test_the_first_record_serves_all_of_a_clients_filters(local: LocalSubscriptions[str]) -> None:
     overlaps = Overlaps(local, str)
     several = overlaps.take(Route(0, 5, "a/b", "a/+"))
-    assert {client: sorted(one.qos for one in found) for client, found in several.items()} == {
+    assert {client: sorted(match.qos for match in found) for client, found in several.items()} == {
         "c": [3, 3, 3],
         "d": [1, 3],
     }

@@ -100,7 +100,7 @@ async def test_qos_2_of_a_persistent_session_is_written_in_a_transaction() -> No
     setting.publish(1, 2, topic="$SYS/x")
     setting.publish(2, 2)
     setting.release()
-    assert [one.message.exchange for one, _ in setting.fenced] == [2]
+    assert [prepared.message.exchange for prepared, _ in setting.fenced] == [2]
     assert not setting.kafka.appended
 
 
@@ -213,7 +213,7 @@ async def test_a_connection_uses_one_producer_at_a_time():
     setting.kafka.acknowledge(1)
     assert (len(setting.kafka.appended), setting.fenced) == (2, [])
     setting.kafka.acknowledge(0)
-    assert [one.message.packet_id for one, _ in setting.fenced] == [3, 4, 0]
+    assert [prepared.message.packet_id for prepared, _ in setting.fenced] == [3, 4, 0]
     for _, done in setting.fenced:
         done(Result())
     setting.publish(5)

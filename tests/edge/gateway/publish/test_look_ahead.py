@@ -38,22 +38,22 @@ class Cluster(Gateway):
 
     def __init__(self, packets):
         super().__init__()
-        self.unfinished = {number_of(one): one for one in packets}
+        self.unfinished = {number_of(packet): packet for packet in packets}
         self.publishes, self.changes, self.retaining = deque(), deque(), set()
         self.connection = self.open_accepted()
 
     def before(self, packet):
-        return [one for number, one in self.unfinished.items() if number < number_of(packet)]
+        return [earlier for number, earlier in self.unfinished.items() if number < number_of(packet)]
 
     def publish_received(self, connection, packet):
-        assert [number_of(one) for one in self.before(packet)] == list(map(number_of, self.publishes))
+        assert [number_of(earlier) for earlier in self.before(packet)] == list(map(number_of, self.publishes))
         self.publishes.append(packet)
         connection.held_bytes += 1
 
     def subscribe_received(self, _connection, event):
-        for one in self.before(change := event.packet):
-            assert isinstance(one, Publish) or one in self.changes
-            assert type(one) is type(change) or not overlaps(name_of(one), name_of(change))
+        for earlier in self.before(change := event.packet):
+            assert isinstance(earlier, Publish) or earlier in self.changes
+            assert type(earlier) is type(change) or not overlaps(name_of(earlier), name_of(change))
         self.changes.append(change)
 
     unsubscribe_received = subscribe_received
@@ -91,7 +91,7 @@ class Cluster(Gateway):
         return count
 
     async def answered(self):
-        return [one.packet_id for one in await self.answers(self.connection)]
+        return [answer.packet_id for answer in await self.answers(self.connection)]
 
 
 @pytest.mark.parametrize("seed", seeds(40))
@@ -115,7 +115,7 @@ async def test_packets_take_effect_and_are_answered_as_if_in_order(seed):
         if steps := [cluster.settle] * bool(cluster.publishes) + [cluster.confirm] * bool(cluster.changes):
             chance.choice(steps)()
         await turns(chance.randint(0, 2) if cluster.unfinished else 0)
-    assert await cluster.answered() == [one.packet_id for one in packets if one.packet_id]
+    assert await cluster.answered() == [packet.packet_id for packet in packets if packet.packet_id]
     assert (cluster.connection.core.has_backlog, cluster.connection.core.backlog_bytes) == (False, 0)
 
 

@@ -30,7 +30,7 @@ async def ask(node, query):
 
 
 def published(cluster):
-    return [one for one in records(cluster, cluster.topics.publishes) if one.key() == b"t"]
+    return [record for record in records(cluster, cluster.topics.publishes) if record.key() == b"t"]
 
 
 async def test_a_publish_does_not_queue_behind_the_records_of_other_logs(cluster, start):
@@ -40,7 +40,7 @@ async def test_a_publish_does_not_queue_behind_the_records_of_other_logs(cluster
         link.append(Log.SUBSCRIPTIONS, b"other\0filter", None)
         assert await peer.publish("t", "ahead", 1, retain=True) == 0
         assert link.pending
-    assert [one.value() for one in published(cluster)] == [b"ahead"]
+    assert [record.value() for record in published(cluster)] == [b"ahead"]
 
 
 async def test_publishes_during_a_stall_arrive_in_order(cluster, relay, start):
@@ -57,16 +57,16 @@ async def test_publishes_during_a_stall_arrive_in_order(cluster, relay, start):
     assert (await answers)[-2:] == [0, ReasonCode.QUOTA_EXCEEDED]
     ends = (await ask(edge, GetPublishEnds())).ends
     found = published(cluster)
-    assert [int(one.value()) for one in found] == list(range(12))
+    assert [int(record.value()) for record in found] == list(range(12))
     assert ends[found[-1].partition()] > found[-1].offset()
 
     await ask(edge, SendProbe())
     probes = [
-        one
-        for one in records(cluster, cluster.topics.publishes)
-        if one.headers() == encode_headers("edge1", 0)
+        record
+        for record in records(cluster, cluster.topics.publishes)
+        if record.headers() == encode_headers("edge1", 0)
     ]
-    assert sorted(one.partition() for one in probes) == [0, 1, 2]
+    assert sorted(probe.partition() for probe in probes) == [0, 1, 2]
     peer.client.drop()
 
 

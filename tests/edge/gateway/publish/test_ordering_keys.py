@@ -26,7 +26,7 @@ BY_TOPIC = {topic: partition_of(topic.encode(), 3) for topic in TOPICS}
 
 def published(cluster):
     found = records(cluster, cluster.topics.publishes)
-    return {one.key().decode(): one.partition() for one in found if one.key().decode() in TOPICS}
+    return {record.key().decode(): record.partition() for record in found if record.key().decode() in TOPICS}
 
 
 @pytest.mark.parametrize("expected", [BY_RULE, BY_TOPIC], ids=["new cluster", "existing cluster"])
@@ -43,7 +43,7 @@ async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, 
     await eventually(lambda: gateway.counters.delayed_published, "the delayed message")
     await eventually(lambda: DEATH in published(cluster), "the will")
     assert published(cluster) == expected
-    assert [one.source_partition for one in begun_exchanges(cluster)] == [expected[DATA]]
+    assert [exchange.source_partition for exchange in begun_exchanges(cluster)] == [expected[DATA]]
 
 
 def test_a_lost_gateways_will_is_written_by_the_rule(cluster):

@@ -59,9 +59,9 @@ class Gateway(Guarded):
     @property
     def wills(self):
         """The payloads of the wills that the owner is told to publish."""
-        stored = {one.connection: one.will for one in self.said if isinstance(one, ConnectRequested)}
-        ends = [one for one in self.said if isinstance(one, ConnectionEnded)]
-        return [stored[one.connection].payload for one in ends if one.is_will_left]
+        stored = {event.connection: event.will for event in self.said if isinstance(event, ConnectRequested)}
+        ends = [event for event in self.said if isinstance(event, ConnectionEnded)]
+        return [stored[ended.connection].payload for ended in ends if ended.is_will_left]
 
     def open(self, *packets):
         connection = Connection(self, ServerLimits(), self.outbox, 1 << 20)
@@ -248,7 +248,10 @@ async def test_a_bridge_subscribes_with_no_local_and_retain_as_published():
         bytes.fromhex("100d00044d5154548402003c000162"), write_packet(subscribe, ProtocolVersion.V3_1_1)
     )
     gateway.grant()
-    options = [(one.no_local, one.retain_as_published) for one in gateway.seen[0].subscriptions]
+    options = [
+        (subscription.no_local, subscription.retain_as_published)
+        for subscription in gateway.seen[0].subscriptions
+    ]
     assert options == [(True, True), (False, True)]
 
 

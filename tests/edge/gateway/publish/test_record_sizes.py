@@ -75,13 +75,13 @@ async def test_wills_and_delayed_messages_wait_for_room_in_order(cluster, start)
     await other.publish("$delayed/0/fleet", "other", qos=0)
     with closing(Log(cluster.kafka, cluster.topics.publishes)) as published:
         await eventually(published.look, "another client's message")
-        assert [one.value() for one in published.records] == [b"other"]
+        assert [record.value() for record in published.records] == [b"other"]
         pending.prune(0, 50_000 - 25_870)  # what is left fills the record
         await eventually(lambda: len(published.look()) == 4, "the postponed messages")
-    assert [one.value() for one in published.records if one.value() != b"will"] == [
+    assert [record.value() for record in published.records if record.value() != b"will"] == [
         b"other",
         b"first",
         b"second",
     ]
-    for one in (peer, other):
-        one.client.drop()
+    for connected in (peer, other):
+        connected.client.drop()

@@ -52,8 +52,8 @@ def test_changes_are_answered_in_order_once_durable() -> None:
     harness.changes.apply(ChangeWanted("id", "c", "k", TWO, ("x", "y")))
     (first, tell_first), (second, tell_second), (gone, tell_gone) = harness.asked
     assert isinstance(first, Subscribe)
-    [one] = first.subscriptions
-    assert (one.filter, one.qos, one.no_local, one.retain_as_published, one.retain_handling) == (
+    [added] = first.subscriptions
+    assert (added.filter, added.qos, added.no_local, added.retain_as_published, added.retain_handling) == (
         "a", 1, True, True, 2,
     )  # fmt: skip
     assert first.properties.subscription_identifiers == (7,)  # a packet's, so each has its own

@@ -411,8 +411,10 @@ async def test_each_end_has_its_reason_and_a_gateway_with_presence_awaits_it(is_
     harness.said.clear()
     left.data_received(write_packet(Disconnect(), V5))
     harness.clients.send_away(drained)
-    for one, fields in ((kicked, {"reason_code": 0x98}), (taken, {}), (lost, {"is_lost": True})):
-        harness.clients.disconnect_wanted(DisconnectWanted(one.client_id, one.handle.id, **fields))
+    for connection, fields in ((kicked, {"reason_code": 0x98}), (taken, {}), (lost, {"is_lost": True})):
+        harness.clients.disconnect_wanted(
+            DisconnectWanted(connection.client_id, connection.handle.id, **fields)
+        )
     await harness.clients.close(1.0)
     reasons = "normal use_another_server kicked takenover node_lost server_shutting_down abandoned"
     assert [event.reason for event in harness.said] == reasons.split()

@@ -74,15 +74,17 @@ class PersistedLog:
     def append(self, key, value, headers):
         if self._end % 2 and headers[0][0] != persisted_record.EVENT:
             key = persisted_record.encode_list_key([b"another", key], 0)
-        one = persisted_record.decode_all(self._end, key, value, headers)[-1]
+        event = persisted_record.decode_all(self._end, key, value, headers)[-1]
         self._end += 1
-        if isinstance(one, persisted_record.Event):
-            self._queues[one.client_id].apply(one)
-        elif not self._repeats.is_repeat(one.source_partition, one.source_offset, one.client_id, one.filter):
-            self._queues[one.client_id].add(one.offset, one)
+        if isinstance(event, persisted_record.Event):
+            self._queues[event.client_id].apply(event)
+        elif not self._repeats.is_repeat(
+            event.source_partition, event.source_offset, event.client_id, event.filter
+        ):
+            self._queues[event.client_id].add(event.offset, event)
             for peer in self._peers.values():
-                self._forward(one.client_id, peer, [one])
-        return one.offset
+                self._forward(event.client_id, peer, [event])
+        return event.offset
 
     def _command(self, peer, request):
         for command in request.commands:
@@ -97,7 +99,7 @@ class PersistedLog:
 
     def _forward(self, client_id, peer, messages, summary=None):
         if (attachment := self._attachments.get((client_id, peer))) is not None:
-            delivery = forwarding.Delivery(attachment, [(one, None) for one in messages], summary)
+            delivery = forwarding.Delivery(attachment, [(message, None) for message in messages], summary)
             page = forwarding.Page(self._end, dict(self._repeats.highest), [delivery], self._end)
             self._downlink(peer.emit, forwarding.Frame("boot", 0, 0, next(self._frames[peer]), page=page))
 
@@ -124,7 +126,7 @@ class ApplicationTopics:
     def begin(self, topic, offset, feed):
         self._feeds[topic] = feed
         for record in self._records[topic][offset:]:
-            self._fetch(lambda one: (feed.take(one), feed.pump()), record)
+            self._fetch(lambda fetched: (feed.take(fetched), feed.pump()), record)
 
     def hold(self, topic, is_held):
         raise AssertionError(f"no run fills the queue of {topic}: {is_held}")
@@ -187,7 +189,7 @@ class Cluster:
         self.published.append(message)
         record = PublishRecord(topic, message.payload, "p", "other", qos, retain)
         hits = [
-            (one.filter, one.kind, one.node) for one in self._state.pending.match(record.topic, record.qos)
+            (hit.filter, hit.kind, hit.node) for hit in self._state.pending.match(record.topic, record.qos)
         ]
         version, partition = self._version, zlib.crc32(record.topic.encode()) % _PARTITIONS
 
@@ -207,8 +209,8 @@ class Cluster:
 
     def roll_over(self):
         """The new table also applies to older messages that are not routed yet."""
-        records = (subscription_record.decode(*one) for one in self._subscriptions.items() if one[1])
-        self._table = [(one.filter, *route) for one in records for route in routes_of(one)]
+        records = (subscription_record.decode(*entry) for entry in self._subscriptions.items() if entry[1])
+        self._table = [(record.filter, *route) for record in records for route in routes_of(record)]
         self._state.pending.prune(0, self._version)
 
     def probe(self):
@@ -223,9 +225,9 @@ class Cluster:
 
     def _route(self, message, headers, position, hits):
         message.routed_at = now()
-        routes = sorted({*hits, *(one for one in self._table if matches(one[0], message.topic))})
+        routes = sorted({*hits, *(row for row in self._table if matches(row[0], message.topic))})
         self._chance.shuffle(routes)
-        for filter, kind, target in (one for one in routes if takes(one[1], message.qos)):
+        for filter, kind, target in (route for route in routes if takes(route[1], message.qos)):
             content = message.payload, _routed(headers, message.topic, position, filter)
             if kind == DEVICE:
                 self._channels[kind](self._persisted.append, target.encode(), *content)

@@ -27,7 +27,9 @@ async def test_unacknowledged_messages_are_freed_with_their_connection(name):
     client._read = lambda *_: None
     cluster.publish("c", 1)
     await settle()
-    [message] = [weakref.ref(one.message) for one in client._connection.core.session.outbound.unfinished()]
+    [message] = [
+        weakref.ref(packet.message) for packet in client._connection.core.session.outbound.unfinished()
+    ]
     gc.disable()
     try:
         client.leave()

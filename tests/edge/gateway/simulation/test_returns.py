@@ -129,7 +129,7 @@ async def test_a_return_writes_only_what_differs(name, count):
         await subscribe(client, filters)
         cluster.publish(last, 0)
         await settle()
-        assert [(one.qos, one.is_copy) for one in arrivals] == [(1, True), (0, False)]
+        assert [(arrival.qos, arrival.is_copy) for arrival in arrivals] == [(1, True), (0, False)]
         client.leave()
         await settle()
         return cluster.written[Log.SUBSCRIPTIONS], cluster.written[Subscribed]

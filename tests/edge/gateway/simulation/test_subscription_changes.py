@@ -72,8 +72,10 @@ async def random_run(seed):
             await asyncio.sleep(chance.uniform(0, pace))
         await settle()
         assert all(client.is_connected for client in clients), seed
-        for one in (one for client in clients for one in client.sessions):
-            found += [(kind, one.name, what) for kind, what in violations(one, cluster.published, began_at)]
+        for session in (session for client in clients for session in client.sessions):
+            found += [
+                (kind, session.name, what) for kind, what in violations(session, cluster.published, began_at)
+            ]
     return found
 
 
@@ -114,7 +116,9 @@ async def racing_run(seed):
         await settle()
     sessions = [client.sessions[0] for client in clients]
     return [
-        (kind, one.name, what) for one in sessions for kind, what in violations(one, cluster.published, 0)
+        (kind, session.name, what)
+        for session in sessions
+        for kind, what in violations(session, cluster.published, 0)
     ]
 
 
@@ -148,7 +152,9 @@ async def alternating_run(seed):
     await changing
     await settle()
     sessions = [client.sessions[0] for client in clients]
-    return {(kind, one.name) for one in sessions for kind, _ in violations(one, cluster.published, 0)}
+    return {
+        (kind, session.name) for session in sessions for kind, _ in violations(session, cluster.published, 0)
+    }
 
 
 def test_filters_may_take_turns_at_keeping_the_qos_up():
@@ -184,8 +190,8 @@ async def test_live_messages_follow_many_pages_of_retained_ones(name, max_queued
     for number in range(270, 300):
         cluster.publish(f"r/{number}", 1)
     await settle()
-    assert sorted(one.message.number for one in arrivals) == list(range(330))
-    assert all(one.is_copy for one in arrivals[:300]) == (max_queued > 2 * 30)
+    assert sorted(arrival.message.number for arrival in arrivals) == list(range(330))
+    assert all(arrival.is_copy for arrival in arrivals[:300]) == (max_queued > 2 * 30)
 
 
 @pytest.mark.parametrize("name", ["device", "app"])
@@ -207,7 +213,9 @@ async def test_a_queue_keeps_its_qos_when_all_filters_change_to_0(name, filters,
         cluster.loses_connections = end == "lost"
         client.reconnect()
     await settle()
-    assert sorted((one.message.number, one.qos) for one in arrivals) == [(one, 2) for one in range(600)]
+    assert sorted((arrival.message.number, arrival.qos) for arrival in arrivals) == [
+        (number, 2) for number in range(600)
+    ]
 
 
 @pytest.mark.parametrize("name", ["device", "app"])
@@ -228,8 +236,8 @@ async def test_a_queue_outlasts_more_changes_than_the_history_keeps(name, monkey
     await settle()
     cluster.publish("t", 2)
     await settle()
-    assert [(one.message.number, one.qos) for one in arrivals] == [
-        *((one, 2) for one in range(600)),
+    assert [(arrival.message.number, arrival.qos) for arrival in arrivals] == [
+        *((number, 2) for number in range(600)),
         (600, 0),
     ]
 

@@ -65,7 +65,7 @@ class Site:
         """One transaction, by a coordinator that has just loaded the edge's record."""
         intake = Uplink("uplink", "edge", decode_edge(encode_edge(self.state)), "gw", lambda *_: False)
         records, self.in_flight, effects = self.in_flight, [], Effects()
-        for entry in (one for record in records for one in intake.read(record)):
+        for entry in (entry for record in records for entry in intake.read(record)):
             is_message = isinstance(entry.content, InboundMessage)
             intake.apply(entry, Prepared(entry.content) if is_message else Result(), effects)
         self.state = intake.state
@@ -83,7 +83,7 @@ class Site:
             while self.in_flight or self.spool.backlog.forwarded < self.spool.last:
                 await asyncio.sleep(0.001)
                 self.commit()
-        return [one.topic for one in self.published]
+        return [publish.topic for publish in self.published]
 
     def gauge(self, name):
         return self.spool.indicators.gauges[f"spool_{name}"]()

@@ -96,7 +96,7 @@ async def test_a_record_that_was_applied_in_part_is_read_again(site):
     first = intake.read(record)[0]
     intake.apply(first, Prepared(first.content), Effects())
     assert intake.next_offset == record.offset()
-    assert [intake.is_duplicate(one) for one in intake.read(record)] == [True, False, False]
+    assert [intake.is_duplicate(entry) for entry in intake.read(record)] == [True, False, False]
     assert await site.drain() == ["b", "c"]
 
 
@@ -125,7 +125,7 @@ async def test_persistent_qos_2_holds_up_only_its_own_connection(site):
     site.join()
     waiting = [site.publish("a", exchange=1), site.publish("b")]
     await site.publish("c", connection="other")
-    assert not any(one.done() for one in waiting)
+    assert not any(publish.done() for publish in waiting)
     assert await site.drain() == ["a", "b", "c"]
     waiting += [site.publish("d", exchange=2), site.publish("e", connection="other"), site.publish("f")]
     site.uplink.close()
@@ -171,7 +171,9 @@ async def test_a_message_keeps_its_time_and_expiry(site, monkeypatch, offset_ms,
     site.join()
     await site.drain()
     at_ms = pytest.approx(epoch_ms() - age_ms, abs=60_000)
-    found = [(one.properties.published_at_ms, one.properties.message_expiry) for one in site.published]
+    found = [
+        (message.properties.published_at_ms, message.properties.message_expiry) for message in site.published
+    ]
     assert found == [(at_ms, None), (at_ms, 60)]
 
 

@@ -33,7 +33,7 @@ class Sensor:
         reader, writer = await asyncio.open_connection(self.address.host, self.address.port)
 
         def send(*packets):
-            writer.write(b"".join(write_packet(one, ProtocolVersion.V3_1_1) for one in packets))
+            writer.write(b"".join(write_packet(packet, ProtocolVersion.V3_1_1) for packet in packets))
 
         send(Connect("sensor", ProtocolVersion.V3_1_1, clean_start=False))
         assert await reader.readexactly(4) == bytes([CONNACK, 2, self.count > 0, 0])
@@ -102,7 +102,7 @@ async def test_a_full_edge_answers_pings_and_recovers(cluster, start, tmp_path):
             results = [peer.client.publish("t", payload.encode(), 1) for payload in payloads]
             await eventually(edge.spool.indicators.components["spool"], "the limit")
             await within(peer.client.ping())
-            assert sum(one.done() for one in results) == 20
+            assert sum(result.done() for result in results) == 20
         assert await within(asyncio.gather(*results)) == [0] * 25
         await within(edge.spool.forwarded())
         assert await published(cluster, "t") == payloads

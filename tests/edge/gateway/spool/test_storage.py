@@ -45,7 +45,7 @@ async def test_a_full_spool_stops_acknowledging_until_it_drains(site, caplog):
     await site.restart(max_bytes=10_000)
     results = [site.publish(str(number), bytes(900)) for number in range(15)]
     await eventually(site.failure, "the limit")
-    assert sum(one.done() for one in results) == site.gauge("messages") == 10
+    assert sum(result.done() for result in results) == site.gauge("messages") == 10
     assert 9_000 < site.gauge("bytes") <= site.gauge("limit_bytes")
     assert "raise SLUICEMQ_SPOOL_MAX_BYTES" in caplog.text
     site.publish("larger than the spool", bytes(20_000))
@@ -147,7 +147,7 @@ async def test_exchanges_and_notes_survive_a_restart(site):
     await site.restart()
     assert site.spool.notes == {"key": b"value"}
     inbound = site.spool.exchanges.resume("c", True, None, ServerLimits()).inbound
-    assert [one for one in (7, 8) if inbound.get(one) is not None] == [7]
+    assert [sequence for sequence in (7, 8) if inbound.get(sequence) is not None] == [7]
     assert site.spool.exchanges.resume("c", False, None, ServerLimits()) is None
     await site.restart()
     assert not site.spool.exchanges.is_open("c", 7)

@@ -131,12 +131,14 @@ class LoggingLink(FakeLink):
 
     def qos(self, filter):
         key = encode_key("c", filter)
-        return [one.value and decode(key, one.value).qos for one in self.appended if one.key == key]
+        return [
+            record.value and decode(key, record.value).qos for record in self.appended if record.key == key
+        ]
 
 
 class Connections(set):
     def connected(self, client_id):
-        return next((one for one in self if one.client_id == client_id), None)
+        return next((record for record in self if record.client_id == client_id), None)
 
 
 def edge_context(link, *, exclusive, **limits):

@@ -28,8 +28,8 @@ def resume(harness: Harness, client: FakeClient, **fields: Any) -> list[str]:
 def logged(**settings: Any) -> Harness:
     """A node whose log has `KEPT`."""
     harness = Harness(**settings)
-    for one in KEPT:
-        harness.coordinator.write("c", one.filter, "gw1", one.qos, kind="device")
+    for subscription in KEPT:
+        harness.coordinator.write("c", subscription.filter, "gw1", subscription.qos, kind="device")
     return harness
 
 
@@ -200,6 +200,6 @@ async def test_the_session_remembers_an_ended_qos_2_subscription_with_open_excha
     harness.unsubscribe(client, "a")
     await idle()
     stored = [event.history for event in harness.told if getattr(event, "history", None)]
-    assert {one.qos for history in stored for one in history.changes[0].before} == (
+    assert {subscription.qos for history in stored for subscription in history.changes[0].before} == (
         {2} if in_flight else set()
     )

@@ -60,7 +60,7 @@ async def test_leftovers_are_removed_without_sending_them_to_the_edge():
     for client_id in MANY:
         edge.coordinator.write(client_id, "t", "gw1")
     await edge.subscribing.remove_leftovers()
-    assert not any(edge.coordinator.state.locations.get(f"{one}\0t".encode()) for one in MANY)
+    assert not any(edge.coordinator.state.locations.get(f"{filter}\0t".encode()) for filter in MANY)
     assert events == []
 
 
@@ -115,8 +115,8 @@ async def test_a_filter_that_the_edge_holds_is_served_at_once_unless_the_client_
 async def test_a_later_subscribe_does_not_use_an_earlier_query(client):
     edge, later = Harness(is_remote=True), FakeClient(".*")
     edge.coordinator.is_behind = True
-    for one in (client, later):
-        edge.ask(one, "t")
+    for connection in (client, later):
+        edge.ask(connection, "t")
         await idle()
     edge.coordinator.waiting.pop(0)()
     await idle()

@@ -41,7 +41,7 @@ async def test_only_the_new_and_shared_filters_of_a_packet_are_written(client):
     edge = Harness()
     edge.subscribe(client, "t", "$share/g/t")
     assert edge.subscribe(client, "new", "t", "$share/g/t") == [1, 1, 1]
-    assert [one.filter for one in edge.told[-1].subscriptions] == ["new", "$share/g/t"]
+    assert [subscription.filter for subscription in edge.told[-1].subscriptions] == ["new", "$share/g/t"]
     assert edge.log.records[2:] == [("new", True), ("$share/g/t", True)]
 
 

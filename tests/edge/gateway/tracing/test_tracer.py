@@ -53,11 +53,11 @@ def inbound(client_id, topic):
 def test_a_publish_is_traced_without_its_payload() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1))
     traced, other = inbound("c1", "a/b"), inbound("c2", "a/b")
-    for one in (traced, other):
-        trace.tracer.received(one, 1)
+    for connection in (traced, other):
+        trace.tracer.received(connection, 1)
     trace.now = 100.5
-    for one in (other, traced):
-        trace.tracer.settled(one, Result(None, 2, 17))
+    for connection in (other, traced):
+        trace.tracer.settled(connection, Result(None, 2, 17))
     assert trace.kinds() == ["received", "appended"]
     received, appended = trace.steps
     assert received["publish"] == appended["publish"]
@@ -73,9 +73,9 @@ def test_a_remote_publish_carries_its_id_to_other_nodes():
     edge, other = Trace(switch, is_remote=True), Trace(switch)
     message, untraced = inbound("c1", "a"), inbound("c1", "b")
     untraced.headers = message.headers
-    for one in (message, untraced):
-        edge.tracer.received(one, 1)
-        edge.tracer.settled(one, Result())
+    for publish in (message, untraced):
+        edge.tracer.received(publish, 1)
+        edge.tracer.settled(publish, Result())
     other.tracer.forwarded(KeptMessage(40, "c2", 1, 5, "a", "a", b"", message.headers), 3, 90_000)
     received, appended, routed = edge.steps + other.steps
     assert received["publish"] == appended["publish"] == routed["publish"]

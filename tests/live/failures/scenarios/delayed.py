@@ -60,7 +60,9 @@ async def cancellations_report_the_truth(scene: Scene) -> None:
         threads, waiting = ThreadPoolExecutor(len(delays)), {}
 
         def is_listed(topic):
-            waiting.update({one.topic: one for one in clients.view.delayed.find(f"{root}/*", 0, 100)[1]})
+            waiting.update(
+                {message.topic: message for message in clients.view.delayed.find(f"{root}/*", 0, 100)[1]}
+            )
             return topic in waiting
 
         async def is_cancelled(message, lead_ms):

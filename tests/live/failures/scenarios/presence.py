@@ -45,4 +45,4 @@ async def the_last_message_is_true(scene: Scene) -> None:
         visits = (("online", "new_session"), ("offline", "takenover"))
         expected = [(address.node, *change) for address in path for change in visits][:-1]
         expected += [(far.node, "offline", "node_lost")] * (path[-1] is far)
-        assert [(one["node"], one["state"], one["reason"]) for one in came[name]] == expected
+        assert [(event["node"], event["state"], event["reason"]) for event in came[name]] == expected

@@ -249,7 +249,9 @@ async def test_overlapping_filters_give_one_copy_and_a_share_group_another() -> 
     for offset, filter in enumerate(("+", "a", "$share/g/a")):
         here.take(offset, source=lambda _: 7, qos=2, filter=filter)
     came = [packet for packet in here.client.packets() if isinstance(packet, Publish)]
-    assert [(one.payload, one.qos, sorted(one.properties.subscription_identifiers)) for one in came] == [
+    assert [
+        (packet.payload, packet.qos, sorted(packet.properties.subscription_identifiers)) for packet in came
+    ] == [
         (b"0", 2, [1, 2]),
         (b"2", 1, [3]),
     ]
@@ -265,11 +267,11 @@ async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> Non
     assert here.deduplication.floors() == (1,)
     here.client.subscriptions["+"] = Subscription(2, floors=here.deduplication.floors())
     here.take(2, qos=2)
-    assert [one.qos for one in here.client.packets() if isinstance(one, Publish)] == [2, 1, 2]
+    assert [packet.qos for packet in here.client.packets() if isinstance(packet, Publish)] == [2, 1, 2]
     again = Setting(sent=(1,))
     again.client.subscriptions = here.client.subscriptions
     again.take(1, 2, qos=2)
-    assert [one.qos for one in again.client.packets() if isinstance(one, Publish)] == [1, 2]
+    assert [packet.qos for packet in again.client.packets() if isinstance(packet, Publish)] == [1, 2]
 
 
 async def test_messages_without_a_subscription_are_skipped() -> None:
@@ -365,7 +367,7 @@ async def test_slow_applications_share_a_budget_and_get_everything_once_in_order
     chance, memory = random.Random(seed), DeliveryMemory(400_000, Counters())
     sources = [at - 3 * (at % 5 == 4) for at in range(120)]  # every fifth is the router's repeat
     positions = {Setting(receive_maximum=window, memory=memory): 0 for window in [1, 10] * 4}
-    received, rewinds = {one: [] for one in positions}, 0
+    received, rewinds = {position: [] for position in positions}, 0
     for _ in range(1_500):
         here = chance.choice(list(positions))
         if here.rewound:
@@ -374,7 +376,7 @@ async def test_slow_applications_share_a_budget_and_get_everything_once_in_order
         fetched = range(positions[here], min(positions[here] + chance.randrange(12), len(sources)))
         positions[here] = fetched.stop
         here.take(*fetched, source=sources.__getitem__, publisher="p" * 2_000)
-        sizes = sorted(sum(one.memory_bytes for one in each.feed._unsent) for each in positions)
+        sizes = sorted(sum(message.memory_bytes for message in each.feed._unsent) for each in positions)
         assert sum(sizes[:-1]) < 100_000 + 8 * RESERVED_BYTES
         sent = here.sent()
         received[here] += sent

@@ -109,8 +109,8 @@ async def two(start: Starting, request) -> tuple[MqttAddress, MqttAddress]:
     """Two gateways; a parameter gives the second one's role."""
     roles = {"gw1": "combined", "gw2": getattr(request, "param", "combined")}
     starting = (start(node, role=role, application_clients="app.*") for node, role in roles.items())
-    (_, one), (_, other) = await asyncio.gather(*starting)
-    return one, other
+    (_, first), (_, other) = await asyncio.gather(*starting)
+    return first, other
 
 
 @pytest.fixture(params=["plain", "hashed"])

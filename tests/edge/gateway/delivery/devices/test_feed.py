@@ -66,11 +66,11 @@ class Setting:
 
     def load(self, messages, received=(), sent=(), last_offset=None):
         self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, sent)
-        last_offset = last_offset or max((one.offset for one in messages), default=-1)
+        last_offset = last_offset or max((message.offset for message in messages), default=-1)
         self.take(*messages, backlog=BacklogSummary(last_offset, sorted(received), last_offset + 1, {}))
 
     def take(self, *messages, backlog=None):
-        self.buffer.take(Delivery(0, [(one, None) for one in messages], backlog), 0)
+        self.buffer.take(Delivery(0, [(message, None) for message in messages], backlog), 0)
         self.feed.pump()
 
     def publishes(self) -> list[tuple[int, bytes, bool]]:
@@ -261,8 +261,8 @@ async def test_overlapping_filters_give_one_copy() -> None:
     }
     here.load([message(1, qos=2), message(2, qos=2)])
     came = here.client.packets()
-    assert all(isinstance(one, Publish) for one in came)
-    assert [(one.qos, sorted(one.properties.subscription_identifiers)) for one in came] == [  # type: ignore[union-attr]
+    assert all(isinstance(packet, Publish) for packet in came)
+    assert [(packet.qos, sorted(packet.properties.subscription_identifiers)) for packet in came] == [  # type: ignore[union-attr]
         (2, [1, 2]),
         (2, [1, 2, 3]),
     ]

@@ -66,7 +66,8 @@ class Authority:
         """In PEM; it is current from `since` until `days`, both in days from now."""
         now = datetime.datetime.now(datetime.UTC)
         entries = [
-            x509.RevokedCertificateBuilder(one.x509.serial_number, now - _DAY).build() for one in revoked
+            x509.RevokedCertificateBuilder(certificate.x509.serial_number, now - _DAY).build()
+            for certificate in revoked
         ]
         builder = x509.CertificateRevocationListBuilder(
             self.own.x509.subject, now + since * _DAY, now + days * _DAY, revoked_certificates=entries

@@ -338,14 +338,14 @@ async def test_a_provider_that_hangs_keeps_no_other_providers_client_out(hangs, 
             Chain([staff, hanging]),
             Admitted(print),
             node.counters,
-            lambda one, _: accepted.append(one),
+            lambda connection, _: accepted.append(connection),
             600,
             most_at_a_time=20,
         )
         authenticator = Authenticator(entry)
-        gateway.ended = lambda one, _: authenticator.ended(one)
-        gateway.connect_received = lambda one, event: gateway.admission.connect_received(
-            one, event.packet.client_id, partial(authenticator.connect, one, event)
+        gateway.ended = lambda connection, _: authenticator.ended(connection)
+        gateway.connect_received = lambda connection, event: gateway.admission.connect_received(
+            connection, event.packet.client_id, partial(authenticator.connect, connection, event)
         )
         for number in range(25):
             await node.send(hello(f"device{number}"))

@@ -27,7 +27,11 @@ async def test_a_client_needs_a_current_list_that_does_not_name_it(authority, re
 
     async def accepted(lists):
         crl.write_bytes(lists)
-        return [one for one in (good, stolen, other) if await shown(revoking, client_context(authority, one))]
+        return [
+            certificate
+            for certificate in (good, stolen, other)
+            if await shown(revoking, client_context(authority, certificate))
+        ]
 
     assert await accepted(authority.revocation_list(stolen) + factory.revocation_list()) == [good, other]
     assert await accepted(authority.revocation_list()) == [good, stolen]
@@ -65,7 +69,9 @@ async def test_the_metric_follows_the_files_in_use(authority, revoking, crl):
     def days():
         [family] = listeners.expiries.collect()
         start = authority.own.x509.not_valid_after_utc.timestamp() - 86_400
-        return {tuple(one.labels.values()): round((one.value - start) / 86_400) for one in family.samples}
+        return {
+            tuple(sample.labels.values()): round((sample.value - start) / 86_400) for sample in family.samples
+        }
 
     other = Authority(crl.parent / "other", "other", above=authority)
     own = authority.issue("renewed", is_server=True, days=30)

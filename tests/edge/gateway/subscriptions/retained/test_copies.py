@@ -25,7 +25,7 @@ async def here(monkeypatch):
 
 
 def buffered(here):
-    return sum(len(one._copies) for one in here.delivery._copies[here.client]._readings)
+    return sum(len(reading._copies) for reading in here.delivery._copies[here.client]._readings)
 
 
 async def test_the_window_paces_qos_1(here):
@@ -70,8 +70,8 @@ async def test_a_message_larger_than_a_page_arrives_with_its_properties():
         here.retain(f"t/{number}", number, payload, properties=properties)
     await here.begin("t/+")
     got = [
-        (one.payload, one.properties.correlation_data, one.properties.user_properties)
-        for one in here.client.packets()
+        (packet.payload, packet.properties.correlation_data, packet.properties.user_properties)
+        for packet in here.client.packets()
     ]
     assert got == [(payload, b"\xff", properties.user_properties)] * 2
 

@@ -19,17 +19,17 @@ async def test_a_read_continues_at_another_coordinator(start, monkeypatch):
     await asyncio.gather(*(clean.publish(topic, bytes(50_000), retain=True) for topic in topics))
     held = []
     with monkeypatch.context() as patch:
-        patch.setattr(reading.Reading, "prefetch", lambda one: held.append(one))
+        patch.setattr(reading.Reading, "prefetch", lambda read: held.append(read))
         await clean.subscribe("t/+")
         await first.stop()
     assert len(clean.inbox) < len(topics)
     held[0].prefetch()
     await start("c2", role="coordinator")
-    assert sorted(one.topic for one in await clean.take(len(topics))) == topics
+    assert sorted(message.topic for message in await clean.take(len(topics))) == topics
 
     persistent = await Peer.connect(address, ProtocolVersion(4), clean_start=False)
     await persistent.subscribe("t/+")
-    assert sorted(one.topic for one in await persistent.take(len(topics)) if one.retain) == topics
+    assert sorted(message.topic for message in await persistent.take(len(topics)) if message.retain) == topics
     assert clean.inbox == []
     for peer in (clean, persistent):
         peer.client.drop()

@@ -213,7 +213,7 @@ async def test_so_does_a_persistent_session(here, monkeypatch):
         appender.appended.clear()
         appender.acknowledge()
         filters = held("t/#")
-        return [int(one.value) for one in copies if last_sent.record_if_current(one, filters)]
+        return [int(copy.value) for copy in copies if last_sent.record_if_current(copy, filters)]
 
     monkeypatch.setattr(successors, "_PAUSE", 600)
     here.retain("t/a", 1)
