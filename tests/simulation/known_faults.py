@@ -79,8 +79,7 @@ KNOWN_FAULTS = {
         (),  # It is rare. Seed 70321 finds it at commit aed6c4c1.
         _is_qos_0_held_up_by_its_node,
     ),
-    # It also makes seed 950077 fail, which this entry does not excuse: a gateway that was cut off deletes a moved
-    # client's subscription, the edge's repair waits in the uplink, and that client misses messages.
+    # It can also cost messages, which this entry does not excuse; see docs/development/test-records.md.
     "uplink-waits-for-router": KnownFault(
         "A publish whose routes do not fit into a header holds up its edge's whole uplink until the next rollover.",
         (30324, 30339, 30351),
