@@ -35,7 +35,6 @@ from tools.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_r
 PAGES = {
     "clients": "/clients",
     "client": "/client?id=dashboard-1",
-    "topics": "/topics?filter=weather/%23",
     "retained": "/retained",
     "delayed": "/delayed",
     "credentials": "/credentials",
