@@ -98,6 +98,11 @@ class Assignment(Generic[State]):
         return partition in self._slots
 
     @property
+    def is_empty(self) -> bool:
+        """Whether it has no partition, loaded or not."""
+        return not self._slots
+
+    @property
     def is_settled(self) -> bool:
         """Whether every partition is loaded and being fetched."""
         return all(slot.is_fetching for slot in self._slots.values())

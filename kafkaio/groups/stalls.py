@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Iterable
+from concurrent.futures import CancelledError
 from dataclasses import dataclass, field
 
 from confluent_kafka import KafkaException
@@ -47,7 +48,7 @@ class Stalls:
         self._name = name
         self._clock = clock
         self._limit = limit
-        self._retriable = (KafkaException, KafkaIOError, *retriable)
+        self._retriable = (KafkaException, KafkaIOError, CancelledError, *retriable)
         self._stalls: dict[Subject, _Stall] = {}
 
     def begin(self, subject: Subject, reason: str) -> None:

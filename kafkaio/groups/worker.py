@@ -64,6 +64,14 @@ class _JoinTimeoutError(KafkaNotReadyError):
     """A consumer without partitions has not joined its group in time."""
 
 
+class _InterruptedError(KafkaNotReadyError):
+    """A consumer has failed while it may have owed the group the second half of a rebalance.
+
+    In the first half, members give up the partitions that move. Only their next join has those assigned. A consumer
+    that returns as the same instance causes no rebalance, so these partitions would be left without an owner.
+    """
+
+
 class _CutOffError(KafkaNotReadyError):
     """See `GroupSpec.is_cut_off`."""
 
@@ -122,13 +130,19 @@ class GroupWorker(Generic[State]):
                 self._stalls.end(_MEMBERSHIP)  # it serves no partition, and the node reports Kafka itself
                 await_recovery(spec, self.stopping)
             except Exception as error:
-                # A join that is retried during a failover can fence itself. Rejoining as the same instance saves
-                # waiting for it to expire. librdkafka reports the original error only as text.
-                is_fenced = KafkaError(KafkaError.FENCED_INSTANCE_ID).str() in str(error)
-                if not is_fenced and not isinstance(error, _JoinTimeoutError):
+                if not _may_keep_instance(error):
                     del settings["group.instance.id"]
                 self._stalls.failed([_MEMBERSHIP], f"left the group {spec.group}", error)
                 self._role.rebalanced(is_lost=True)
+
+
+def _may_keep_instance(error: Exception) -> bool:
+    """Whether to rejoin as the same instance, which saves waiting for the old one to expire."""
+    if isinstance(error, _InterruptedError):
+        return False
+    # A join that is retried during a failover can fence itself. librdkafka reports the original error only as text.
+    is_fenced = KafkaError(KafkaError.FENCED_INSTANCE_ID).str() in str(error)
+    return is_fenced or isinstance(error, _JoinTimeoutError)
 
 
 class _Member(Generic[State]):
@@ -168,7 +182,7 @@ class _Member(Generic[State]):
         finally:
             self._processor.shutdown()
             self._assignment.close()
-            with suppress(KafkaException):
+            with suppress(KafkaException, _InterruptedError):
                 self._leave()
 
     def _step(self) -> None:
@@ -232,13 +246,19 @@ class _Member(Generic[State]):
     def _poll(self, seconds: float) -> None:
         self._refresh_leaders()
         room = max(BATCH - self._assignment.waiting, 1)
-        polled = poll_batch(self._consumer, room, seconds, self._round_trip.seconds)
+        # Before the poll, because a fatal error also takes the partitions away.
+        may_owe_rebalance = self._is_rebalancing or not self._assignment.is_empty
+        try:
+            polled = poll_batch(self._consumer, room, seconds, self._round_trip.seconds)
+        except KafkaException as error:
+            if may_owe_rebalance:
+                raise _InterruptedError(str(error)) from error
+            raise
         if polled is None:
             return
         for error in polled.errors:
             if error.code() == KafkaError._MAX_POLL_EXCEEDED:
-                # It may have missed half of a rebalance, which rejoining as the same instance would not repeat.
-                raise KafkaException(error)
+                raise _InterruptedError(error.str())
             log.warning("%s: %s", self._spec.name, error.str())
         self._assignment.take(polled)
 
@@ -268,8 +288,7 @@ class _Member(Generic[State]):
             return
         if waited < self._round_trip.limit(self._join_timeout, _JOIN_ROUND_TRIPS):  # Kafka is slow
             return
-        # As the same instance, it would not repeat the second half of an interrupted rebalance.
-        error = KafkaNotReadyError if self._is_rebalancing else _JoinTimeoutError
+        error = _InterruptedError if self._is_rebalancing else _JoinTimeoutError
         raise error(f"no assignment within {waited:.0f} s (member id: {self._consumer.memberid() or 'none'})")
 
     def _await_assignment(self, *, is_rebalancing: bool = False) -> None:

@@ -44,7 +44,7 @@ class Writers:
         name = self._id_of(partition)
         with self._fencing.setdefault(name, threading.Lock()):
             if cancelled.is_set():
-                raise CancelledError
+                raise CancelledError(f"partition {partition} was taken away")
             if (current := self.current) is not None and self._id_of(current.partition) == name:
                 return current
             spare_ids = _SPARE_IDS if may_use_spare or name in self.blocked else 0

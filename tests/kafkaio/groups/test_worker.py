@@ -11,7 +11,7 @@ import pytest
 
 from bench.relay import KafkaRelay
 from contracts.kafka_topics import KafkaTopic
-from kafkaio import TopicPartition
+from kafkaio import KafkaError, KafkaException, TopicPartition
 from kafkaio.clients import new_producer
 from kafkaio.destinations import DestinationLostError
 from kafkaio.groups import members, rejoining, stalls, worker, writers
@@ -233,6 +233,62 @@ async def test_a_consumer_that_never_joins_is_replaced(group, monkeypatch, event
     group.write(b"1")
     await eventually(lambda: collector.values == [b"1"], "the record")
     assert (instances[1] == instances[0]) == keeps_id
+
+
+class FencedConsumer:
+    """Once frozen, it serves no revocation, so a rebalance stops halfway. Once fenced, it can no longer leave."""
+
+    def __init__(self, consumer):
+        self._consumer = consumer
+        self.freeze, self.is_frozen, self.fence = threading.Event(), threading.Event(), threading.Event()
+
+    def consume(self, *arguments):
+        if not self.freeze.is_set():
+            return self._consumer.consume(*arguments)
+        self.is_frozen.set()
+        self.fence.wait()
+        raise KafkaException(KafkaError(KafkaError._FATAL, KafkaError(KafkaError.FENCED_INSTANCE_ID).str()))
+
+    def poll(self, seconds):
+        return next(iter(self.consume(1, seconds)), None)
+
+    def memberid(self):
+        return None
+
+    def unsubscribe(self):
+        pass
+
+    close = unsubscribe
+
+    def __getattr__(self, name):
+        return getattr(self._consumer, name)
+
+
+async def test_a_member_that_is_fenced_in_a_rebalance_leaves_no_partition_without_an_owner(
+    group, monkeypatch
+):
+    group.create(2)
+    create = worker.new_consumer
+    with ExitStack() as stack:
+
+        def fenced_once(*arguments, **options):
+            monkeypatch.setattr(worker, "new_consumer", create)
+            fenced.append(FencedConsumer(stack.enter_context(closing(create(*arguments, **options)))))
+            return fenced[0]
+
+        fenced = []
+        monkeypatch.setattr(worker, "new_consumer", fenced_once)
+        first = group.join(session_ms=6_000)
+        await eventually(lambda: len(first.loads) == 2, "both partitions")
+        stack.callback(fenced[0].fence.set)
+        fenced[0].freeze.set()
+        await eventually(fenced[0].is_frozen.is_set, "the freeze")
+        second = group.join(session_ms=6_000)
+        await eventually(lambda: second.rebalances, "the first half of the rebalance")
+        fenced[0].fence.set()
+        for partition in range(2):
+            group.write(b"%d" % partition, partition=partition)
+        await eventually(lambda: {*first.values, *second.values} == {b"0", b"1"}, "both records")
 
 
 async def test_a_failed_batch_reloads_only_its_partition_and_that_of_the_producer(group):
