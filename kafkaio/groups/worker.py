@@ -250,9 +250,9 @@ class _Member(Generic[State]):
         may_owe_rebalance = self._is_rebalancing or not self._assignment.is_empty
         try:
             polled = poll_batch(self._consumer, room, seconds, self._round_trip.seconds)
-        except KafkaException as error:
+        except KafkaException as fatal:
             if may_owe_rebalance:
-                raise _InterruptedError(str(error)) from error
+                raise _InterruptedError(str(fatal)) from fatal
             raise
         if polled is None:
             return
