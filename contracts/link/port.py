@@ -57,7 +57,6 @@ class InboundMessage:
     """A message on its way to `tbmq.msg.all`. The sender subclasses it to receive the result."""
 
     __slots__ = (
-        "awaited",
         "client_id",
         "connection_id",
         "exchange",
@@ -66,6 +65,7 @@ class InboundMessage:
         "qos",
         "retain",
         "topic",
+        "waiting_since",
     )
 
     topic: str
@@ -80,7 +80,7 @@ class InboundMessage:
     """Empty if no client published it."""
     exchange: int
     """The packet id of a persistent session's QoS 2 publish, otherwise 0. The coordinator logs that exchange."""
-    awaited: Mapping[int, int] | None
+    waiting_since: Mapping[int, int] | None
     """For the coordinator: how far it had read the subscription log when the message began to wait."""
 
     def __init__(
@@ -102,7 +102,7 @@ class InboundMessage:
         self.client_id = client_id
         self.connection_id = connection_id
         self.exchange = exchange
-        self.awaited = None
+        self.waiting_since = None
 
     def postpone(self) -> bool:
         """Called when it must wait for the router in this process's memory. False rejects it instead."""

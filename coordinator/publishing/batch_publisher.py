@@ -26,7 +26,6 @@ from kafkaio.record_limits import record_limit
 from kafkaio.records import position_of
 from kafkaio.transactions import Transaction
 from sluicemq.formats.errors import TopicError
-from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
 from sluicemq.kafka.errors import KafkaNotReadyError
@@ -144,21 +143,22 @@ class BatchPublisher:
             message, _, read, *_ = prepared[index]
             if position is None or read is None:
                 raise KafkaNotReadyError("Kafka did not report the offset of a publish")
-            key = message.topic.encode()
+            headers = [*retained_headers(message.headers, read), retained_record.id_header(*position)]
+            value = message.payload or None  # an empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]
             report = partial(delivered, index) if delivered else None
-            self._retain(
-                transaction, key, message.payload, retained_headers(message.headers, read), position, report
+            transaction.produce(
+                self._topics.retained, value, message.topic.encode(), headers, on_delivery=report
             )
 
     def _after_waiting(
         self, message: InboundMessage, key: Hashable, error: RoutesTooLargeError
     ) -> Prepared | Result | None:
-        awaited = self._waits.ended(key, error, is_retained=message.retain)
-        if awaited is None:
+        waiting_since = self._waits.ended(key, error, is_retained=message.retain)
+        if waiting_since is None:
             return None
         if message.retain and not self._retained.admit(message):
             return RETAINED_QUOTA_EXCEEDED
-        return without_routes(message, awaited)
+        return without_routes(message, waiting_since)
 
     def _delay(self, message: InboundMessage, count: int, size: int) -> Prepared | Result:
         """`count` and `size` include the earlier delayed messages of its batch."""
@@ -180,19 +180,6 @@ class BatchPublisher:
         if slot is not None:
             self._delaying.quota.reserve(key, delayed_bytes(message))
         transaction.produce(topic, message.payload, key, headers, partition, delivered)
-
-    def _retain(
-        self,
-        transaction: Transaction,
-        key: bytes,
-        payload: bytes | None,
-        headers: Headers,
-        position: _Position,
-        delivered: OnDelivery | None = None,
-    ) -> None:
-        """An empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]."""
-        headers = [*headers, retained_record.id_header(*position)]
-        transaction.produce(self._topics.retained, payload or None, key, headers, on_delivery=delivered)
 
     def _log_exchanges(
         self, transaction: Transaction, prepared: Sequence[Prepared], delivered: Delivered | None

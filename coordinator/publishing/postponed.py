@@ -73,8 +73,8 @@ class PostponedPublishes:
             message.settle(rejection)
 
     def _postpone(self, message: InboundMessage) -> bool:
-        if message.awaited is None:
-            message.awaited = self._routes.positions
+        if message.waiting_since is None:
+            message.waiting_since = self._routes.positions
         return message.postpone()
 
     def _check(self, message: InboundMessage, is_ready: Callable[[], bool]) -> None:

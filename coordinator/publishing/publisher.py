@@ -145,9 +145,11 @@ class Publisher:
             size = record_bytes(message.topic.encode(), message.payload, message.headers)
             if room < room_for_routes(size):
                 return self._with_routes(message, room_for_routes(size))
-            if message.awaited is None or not error.spares(message.awaited, is_retained=message.retain):
+            if message.waiting_since is None:
                 raise
-            return without_routes(message, message.awaited)
+            if not error.may_omit_routes(message.waiting_since, is_retained=message.retain):
+                raise
+            return without_routes(message, message.waiting_since)
         read = self._subscriptions_read() if message.retain else None
         return _new_tuple(Prepared, (message, routes, read, None, self._routes.version(message.qos)))
 

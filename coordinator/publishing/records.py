@@ -29,10 +29,12 @@ class Prepared(NamedTuple):
     """`PendingRoutes.version` for `routes`."""
 
 
-def without_routes(message: InboundMessage, awaited: Positions) -> Prepared:
+def without_routes(message: InboundMessage, waiting_since: Positions) -> Prepared:
     """A message that has waited until the router's table had the subscriptions before these positions."""
-    read = subscriptions_header(awaited) if message.retain else None
-    return Prepared(message, None, read, version=[routes_version_header(awaited)] if message.qos else ())
+    read = subscriptions_header(waiting_since) if message.retain else None
+    return Prepared(
+        message, None, read, version=[routes_version_header(waiting_since)] if message.qos else ()
+    )
 
 
 class PublishRecords:

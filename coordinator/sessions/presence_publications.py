@@ -84,8 +84,8 @@ class PresencePublications:
             return [*self._headers, *self._routes.version, routes]
         # A topic can have 64 KiB. Its hash only tells apart the messages of one change.
         key = change.connection, change.sequence, hash(topic)
-        awaited = self._waits.ended(key, routes, is_retained=False)
-        return None if awaited is None else [*self._headers, routes_version_header(awaited)]
+        waiting_since = self._waits.ended(key, routes, is_retained=False)
+        return None if waiting_since is None else [*self._headers, routes_version_header(waiting_since)]
 
     def write(self, transaction: Transaction, prepared: Sequence[_Record]) -> None:
         """Add the prepared messages to a transaction."""

@@ -53,16 +53,16 @@ class RoutesTooLargeError(Exception):
         self.positions = positions
         self._oldest = oldest
 
-    def spares(self, awaited: Positions, *, is_retained: bool) -> bool:
+    def may_omit_routes(self, waiting_since: Positions, *, is_retained: bool) -> bool:
         """Whether a message that began to wait at these positions may be written without any routes.
 
         It is owed only to the subscriptions before them. If it also waited for later ones, a steady stream of new
         subscribers would hold it for ever. But those must still learn of a retained value, which works only while
         their coordinators remember them.
         """
-        if any(offset < awaited.get(partition, 0) for partition, offset in self._oldest.items()):
+        if any(offset < waiting_since.get(partition, 0) for partition, offset in self._oldest.items()):
             return False
-        overtaking = sum(self.positions.values()) - sum(awaited.values())
+        overtaking = sum(self.positions.values()) - sum(waiting_since.values())
         return not is_retained or overtaking <= _MOST_OVERTAKING
 
 

@@ -30,14 +30,14 @@ class RouteWaits:
     """For a thread that reads its waiting messages again for each attempt: when each of them began to wait."""
 
     def __init__(self) -> None:
-        self._awaited: dict[Hashable, Positions] = {}
+        self._waiting_since: dict[Hashable, Positions] = {}
 
     def ended(self, key: Hashable, error: RoutesTooLargeError, *, is_retained: bool) -> Positions | None:
         """The positions at a message's first attempt, if it needs no routes any more. `key` names it for good."""
-        awaited = self._awaited.setdefault(key, error.positions)
-        if len(self._awaited) > _REMEMBERED_WAITS:
-            del self._awaited[next(iter(self._awaited))]
-        return awaited if error.spares(awaited, is_retained=is_retained) else None
+        waiting_since = self._waiting_since.setdefault(key, error.positions)
+        if len(self._waiting_since) > _REMEMBERED_WAITS:
+            del self._waiting_since[next(iter(self._waiting_since))]
+        return waiting_since if error.may_omit_routes(waiting_since, is_retained=is_retained) else None
 
 
 class RouteHeaders:

@@ -45,7 +45,7 @@ class PendingPublish(InboundMessage):
         self.client_id = connection.client_id
         self.connection_id = connection.id
         self.exchange = packet.packet_id if packet.qos == 2 and connection.is_persistent else 0
-        self.awaited = None
+        self.waiting_since = None
         self._owner = owner
         self.connection = connection
         self.packet_id = packet.packet_id
