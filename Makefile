@@ -121,10 +121,11 @@ $(BIN)/uv: | $(BIN)/python
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check $(CONSTRAINTS:%=--constraint %) uv
 
 # Arguments: the extras, and options of pip. Python compiles the few modules that it imports.
+# Without PEP 517, Debian's pip installs pyspark with a warning, and in a format whose extras uv later overlooks.
 define install
 @echo "Installing sluicemq[$(1)] into $(VENV)"
 @for try in 1 2 3; do \
-  VIRTUAL_ENV=$(VENV) $(PIP) install --no-compile $(CONSTRAINTS:%=--constraint %) $(2) --editable '.[$(1)]' && exit 0; done; \
+  PIP_USE_PEP517=1 VIRTUAL_ENV=$(VENV) $(PIP) install --no-compile $(CONSTRAINTS:%=--constraint %) $(2) --editable '.[$(1)]' && exit 0; done; \
 echo "The Python packages could not be installed: check the network or proxy, then try again." >&2; exit 1
 @touch $@
 endef
