@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pyarrow.parquet
 import pytest
+from deltalake import DeltaTable
 
 from admin.cluster.drops import drops_of
 from admin.cluster.problems import problems
@@ -89,7 +90,10 @@ def gaps_of(kafka):
 
 
 def archived(folder):
-    files = folder.glob("**/date=*/**/*.parquet")
+    if (folder / "_delta_log").exists():  # A stop can leave an unfinished file, which the log does not list.
+        files = DeltaTable(folder).file_uris()
+    else:
+        files = folder.glob("**/date=*/**/*.parquet")
     values = (pyarrow.parquet.ParquetFile(file).read(["value"])[0].to_pylist() for file in files)
     return {value.decode() for some in values for value in some if value}
 
