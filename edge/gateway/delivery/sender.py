@@ -82,7 +82,8 @@ class Sender:
         self.sends_positions = connection.handle is not None and connection.handle.is_integration
         self.is_waiting = False
         """Whether the next message needs one of the `reserved` ids."""
-        self._latest_id = 0
+        self._acknowledged_offset = -1
+        """The highest on this connection. Clients acknowledge in order, so an earlier one may be forgotten."""
         self._taken_ids: TakenIds | None = None
         self._uncertain_sent = 0
         self._may_be_open = False
@@ -138,9 +139,10 @@ class Sender:
         if not core.has_room or (holder := core.session.outbound.get(self.id_of(offset))) is None:
             return False
         self._taken_ids = self._taken_ids or TakenIds(self.connection, self._counters)
+        holder_offset = holder.message.tag
         return self._taken_ids.may_pass(
             holder,
-            is_overtaken=core.session.outbound.get(self._latest_id) is None,
+            is_overtaken=isinstance(holder_offset, int) and holder_offset < self._acknowledged_offset,
             needs_own_id=is_release or (message is not None and self._may_be_qos_2(message)),
         )
 
@@ -158,13 +160,14 @@ class Sender:
             number = number - 1 or MAXIMUM_PACKET_ID
         return number
 
-    def completion(self, packet_id: int, pump: Callable[[], None]) -> Callable[[], None] | None:
-        """What to call when the end of a delivery is durable; None if its packet id is already free."""
+    def complete(self, offset: int, packet_id: int, pump: Callable[[], None]) -> Callable[[], None] | None:
+        """Handle the end of a delivery; returns what to call when it is durable, or None if its id is already free."""
+        if offset > self._acknowledged_offset:
+            self._acknowledged_offset = offset
         return partial(self._free, packet_id, pump) if packet_id in self.reserved else None
 
     def release(self, offset: int) -> None:
         """Send PUBREL for a PUBREC of an earlier connection; check `can_release` first."""
-        self._latest_id = self.id_of(offset)
         self.reserved.add(self.id_of(offset))
         self.connection.core.resume_release(self.id_of(offset), OutgoingMessage(_UNKNOWN, tag=offset))
 
@@ -303,8 +306,6 @@ class Sender:
             dup=dup and not is_expired_guess,
             now=now,
         )
-        if outcome is DeliveryOutcome.SENT:
-            self._latest_id = number
         if not is_broadcast:
             outgoing.drop_content()  # the next connection would read it from the log
         return outcome

@@ -333,7 +333,7 @@ class ApplicationFeed:
             self._leave_window(offset)
             self.reading.is_keeping = True
         else:
-            self._done(offset, self._sender.completion(event.packet_id, self.pump))
+            self._done(offset, self._sender.complete(offset, event.packet_id, self.pump))
 
     def received(self, event: DeliveryReceived) -> None:
         """Log PUBREC, then send PUBREL (I5)."""

@@ -123,7 +123,7 @@ class Feed:
         """Handle PUBACK, PUBCOMP or a negative PUBREC."""
         if isinstance(offset := event.message.tag, int):
             self._buffer.free(offset)
-            durable = self._sender.completion(event.packet_id, self.pump)
+            durable = self._sender.complete(offset, event.packet_id, self.pump)
             self._acknowledgements.acked(self._connection, offset, durable)
 
     def received(self, event: DeliveryReceived) -> None:

@@ -129,6 +129,14 @@ async def test_a_forgotten_puback_holds_up_no_later_message() -> None:
     assert here.log.done == [4, 65_538, 65_540]
 
 
+async def test_a_forgotten_puback_is_passed_although_the_latest_is_forgotten_too() -> None:
+    here = Setting()
+    here.load([message(3), message(4), message(5), message(65_538)])
+    here.publishes()
+    here.answer(PubAck(packet_id(4)))
+    assert [payload for _, payload, _ in here.publishes()] == [b"65538"]
+
+
 @pytest.mark.parametrize(("forgotten_qos", "next_qos"), [(1, 2), (2, 1), (2, 2)])
 async def test_a_forgotten_acknowledgement_that_holds_up_qos_2_ends_the_connection(
     forgotten_qos, next_qos, monkeypatch, caplog
