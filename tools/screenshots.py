@@ -43,8 +43,9 @@ PAGES = {
 }
 """By file name."""
 
-_TRAFFIC_SECONDS = 390.0
-"""Before the first screenshot, so that the charts show warm JVMs."""
+_WARM_UP_SECONDS = 240.0
+"""Until the fleet has arrived and the JVMs are warm."""
+_CHARTED_SECONDS = 180.0
 _METERS = 2_000
 _USERS = ("stations", "dashboards", "meters")
 _PASSWORD = secrets.token_urlsafe()
@@ -87,7 +88,9 @@ async def _photograph_under_traffic(stack: Stack, folder: Path) -> None:
     async with asyncio.TaskGroup() as group:
         traffic = group.create_task(_traffic(stack.mqtt))
         fleet = group.create_task(_fleet(stack.mqtt))
-        await asyncio.sleep(_TRAFFIC_SECONDS)
+        await asyncio.sleep(_WARM_UP_SECONDS)
+        stack.terminate("admin")  # it restarts with empty charts; the warm-up would set their scale
+        await asyncio.sleep(_CHARTED_SECONDS)
         await asyncio.to_thread(_photograph, stack, folder)
         traffic.cancel()
         fleet.cancel()
