@@ -2,6 +2,7 @@
 VENV ?= .venv
 BIN := $(VENV)/bin
 PYTHON ?=
+PYTHON_VERSION := $(shell cat .python-version)
 # Test processes. Live tests often wait, so three suit two cores (tests/sharing.py). 0 runs them in pytest's own.
 WORKERS ?= 3
 # Or `uv pip`, which is faster but ignores pip's configuration.
@@ -37,7 +38,7 @@ audit: $(INSTALLED) ## Check installed packages for known vulnerabilities (needs
 
 # It does not depend on the installation, which fails while the constraints contradict setup.cfg.
 constraints: | $(BIN)/uv ## Pin what setup.cfg newly needs in deploy/constraints.txt; CONSTRAINTS_ARGS=--upgrade renews all
-	$(BIN)/uv pip compile setup.cfg --all-extras --universal --python-version 3.11 --quiet --no-annotate --no-emit-package pip \
+	$(BIN)/uv pip compile setup.cfg --all-extras --universal --python-version $(PYTHON_VERSION) --quiet --no-annotate --no-emit-package pip \
 	  --custom-compile-command 'make constraints' --output-file deploy/constraints.txt $(CONSTRAINTS_ARGS)
 
 format: $(INSTALLED) ## Format the code and apply lint fixes
@@ -107,15 +108,15 @@ clean: ## Remove .venv, build output and caches, except the shared jar cache
 	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-# Use PYTHON, or the first recent enough Python on PATH. Java is checked before anything is downloaded.
+# Use PYTHON, or the Python of .python-version, or a newer one. Java is checked before anything is downloaded.
 $(BIN)/python:
 	@echo "Creating $(VENV)"
-	@found=; for python in "$(PYTHON)" python3.13 python3.12 python3.11 python3 python; do \
-	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; \
+	@found=; for python in "$(PYTHON)" python$(PYTHON_VERSION) python3 python; do \
+	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; \
 	  then found="$$python"; break; fi; done; \
-	if [ -z "$$found" ]; then echo "There is no Python 3.11 or newer on PATH: install one (Debian: apt-get install python3 python3-venv), or name it with make PYTHON=/path/to/python." >&2; exit 1; fi; \
+	if [ -z "$$found" ]; then echo "There is no Python $(PYTHON_VERSION) on PATH: install it (uv python install $(PYTHON_VERSION)), or name it with make PYTHON=/path/to/python." >&2; exit 1; fi; \
 	"$$found" -m admin.stack.java || exit 1; \
-	"$$found" -m venv $(VENV) || { rm -rf $(VENV); echo "This Python cannot create a virtual environment: install its venv module (Debian: apt-get install python3-venv)." >&2; exit 1; }
+	"$$found" -m venv $(VENV) || { rm -rf $(VENV); echo "This Python cannot create a virtual environment: install its venv module (Debian: apt-get install python$(PYTHON_VERSION)-venv)." >&2; exit 1; }
 
 $(BIN)/uv: | $(BIN)/python
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check $(CONSTRAINTS:%=--constraint %) uv

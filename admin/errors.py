@@ -9,8 +9,6 @@
 This module must import no library.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Formats numbers and times for display. It never reads the clock."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -42,7 +40,7 @@ def timestamp(at_ms: int | None) -> str:
         return ""
     try:
         return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    except (OverflowError, ValueError, OSError):  # one such row must not break its whole list
+    except OverflowError, ValueError, OSError:  # one such row must not break its whole list
         return f"{at_ms} ms"
 
 

@@ -5,8 +5,6 @@ and nothing orders two partitions. A topic's new messages could overtake its old
 So nobody may write, and every reader that promises an order must have passed the old messages.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import time
 from collections.abc import Callable, Iterator

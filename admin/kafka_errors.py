@@ -1,7 +1,5 @@
 """Translates the errors of kafkaio into those of the command line and the API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

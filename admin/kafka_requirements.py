@@ -1,7 +1,5 @@
 """Whether a Kafka cluster has what SluiceMQ needs, found without creating a topic."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence

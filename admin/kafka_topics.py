@@ -1,7 +1,5 @@
 """Creates and checks the Kafka topics specified in contracts.kafka_topics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace

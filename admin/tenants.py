@@ -1,7 +1,5 @@
 """What each tenant has in a cluster, and its limits."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace
 

@@ -1,7 +1,5 @@
 """Compares the topics of a cluster with what SluiceMQ needs. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Gives a new cluster its ordering rules and the newest format, before any message can be published."""
 
-from __future__ import annotations
-
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, TopicAdministration

@@ -1,7 +1,5 @@
 """Repairs existing topics: corrects their settings and adds replicas. It never removes a replica or a partition."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Groups the steps of a trace by message, and describes them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Enables a message trace on all gateways through Kafka, and reads its steps."""
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import Iterator

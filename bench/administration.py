@@ -1,7 +1,5 @@
 """Fills Kafka with sessions and runs an admin server on them."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Compacted topics as they look after long use and before compaction: many updates of the same keys."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """amqtt as a process: `python -m bench.amqtt_broker PORT`. In-memory, anonymous, nothing else switched on."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

@@ -1,7 +1,5 @@
 """Runs SluiceMQ and its peers with anonymous, password or certificate authentication."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

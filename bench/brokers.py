@@ -1,7 +1,5 @@
 """Brokers to measure: ours and its peers, each as addresses and process ids."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import shutil
@@ -12,7 +10,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
-from importlib.util import find_spec
 from pathlib import Path
 
 from admin.stack.embedded import Stack
@@ -20,6 +17,7 @@ from admin.stack.jars import jars_of
 from admin.stack.java import find_java
 from admin.stack.ports import LOOPBACK, free_ports
 from bench.load.process import ROOT
+from bench.packages import AMQTT, installed
 
 OURS, MOSQUITTO, NATS, HIVEMQ = "SluiceMQ", "mosquitto", "nats", "HiveMQ CE"
 _SECONDS_TO_START = 20.0
@@ -136,13 +134,11 @@ def hivemq(folder: Path, port: int = 0) -> Iterator[Broker]:
 
 
 @contextmanager
-def amqtt(folder: Path) -> Iterator[Broker | None]:
-    """amqtt, the Python broker; None where it is not installed."""
-    if not _has_amqtt():
-        yield None
-        return
+def amqtt(folder: Path) -> Iterator[Broker]:
+    """Run amqtt, the Python broker, downloading it if needed."""
     (port,) = free_ports(1)
-    with _running("amqtt", [sys.executable, "-m", "bench.amqtt_broker", str(port)], port, folder) as broker:
+    command = ["env", f"PYTHONPATH={installed(AMQTT)}", sys.executable, "-m", "bench.amqtt_broker", str(port)]
+    with _running("amqtt", command, port, folder) as broker:
         yield broker
 
 
@@ -154,16 +150,12 @@ PEERS: dict[str, Callable[[Path], AbstractContextManager[Broker | None]]] = {
 
 
 def is_installed(peer: str) -> bool:
-    """Whether one of `PEERS` is installed."""
-    return _has_amqtt() if peer == "amqtt" else _program(peer) is not None
+    """Whether one of `PEERS` is installed, or installs itself."""
+    return peer == "amqtt" or _program(peer) is not None
 
 
 def _program(name: str) -> str | None:
     return shutil.which(name) or shutil.which(name, path="/usr/sbin:/usr/local/sbin")
-
-
-def _has_amqtt() -> bool:
-    return find_spec("amqtt") is not None
 
 
 @contextmanager

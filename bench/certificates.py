@@ -1,7 +1,5 @@
 """Generates CA, broker and client certificates for benchmarks: ECDSA P-256, valid for a day."""
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`python -m bench`: run the benches, show each table as it comes, and write the files."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import time

@@ -1,7 +1,5 @@
 """Stores the clients' credentials for SluiceMQ and for Mosquitto."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from base64 import b64encode

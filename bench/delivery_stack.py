@@ -1,7 +1,5 @@
 """The stack on which deliveries are measured. Consecutive benches share it, because its warm-up takes minutes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Made-up readings, in the payload shapes of Tasmota, Zigbee2MQTT, Shelly, LoRaWAN, OPC UA and Sparkplug B devices."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """State shared by the benchmarks: options, a data folder, the peers and a lazily started stack."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Benchmark results, with their targets and the peers' values. Plain data, no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

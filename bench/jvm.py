@@ -1,7 +1,5 @@
 """Measures a JVM's heap, its metaspace and its resident memory over time, and counts a Kafka broker's requests."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess
@@ -115,7 +113,7 @@ class SizeWatch(threading.Thread):
         while not self._over.wait(self._seconds_between):
             try:
                 size = self._look(self._pid)
-            except (psutil.NoSuchProcess, subprocess.CalledProcessError):
+            except psutil.NoSuchProcess, subprocess.CalledProcessError:
                 return
             if size is not None:
                 self.sizes.append(size)

@@ -6,8 +6,6 @@ events and its downlink. They share one producer and one consumer, so real edges
 The output has a line for each edge when it has subscribed, and for each message that it gets.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import uuid

@@ -4,8 +4,6 @@ Run by spark-submit (bench.benches.payloads); arguments: bootstrap, the file for
 rounds, and the Kafka topic prefix of the Sparkplug B messages.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -1,7 +1,5 @@
 """What processes cost: CPU seconds and memory, read from the kernel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path

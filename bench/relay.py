@@ -4,8 +4,6 @@ Kafka clients connect to the address that the broker advertises, so the relay pu
 A node that bootstraps from the relay therefore stays behind it, and the broker needs no extra listener.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -1,7 +1,5 @@
 """What clients see while one gateway reaches Kafka over a slow link. All times are in seconds."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 import uuid

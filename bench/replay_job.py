@@ -4,8 +4,6 @@ Run by spark-submit with the router's settings (bench.benches.replay); arguments
 result, the number of messages, how many of them Python reads, and the Kafka topic prefix.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

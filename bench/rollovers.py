@@ -1,7 +1,5 @@
 """Makes the router roll over in every interval, and notes when: it claims a number in Kafka for each generation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """A stream of messages through the router alone, without gateways: written into Kafka, read from a node's downlink."""
 
-from __future__ import annotations
-
 import struct
 import threading
 import time

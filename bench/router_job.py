@@ -5,8 +5,6 @@ the file for the result, rounds, and the Kafka topic prefixes to measure. Each p
 table of its own.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import sys

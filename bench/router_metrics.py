@@ -1,7 +1,5 @@
 """Reads the router's metrics."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from urllib.parse import urlsplit
@@ -18,7 +16,7 @@ def router_metrics(url: str) -> dict[str, float]:
         with closing(HTTPConnection(address.netloc, timeout=_SECONDS_TO_ANSWER)) as connection:
             connection.request("GET", address.path)
             lines = connection.getresponse().read().decode().splitlines()
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return {}
     pairs = (line.removeprefix(_PREFIX).rsplit(" ", 1) for line in lines if line.startswith(_PREFIX))
     return {name: float(value) for name, value in pairs}

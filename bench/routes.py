@@ -3,8 +3,6 @@
 The node's downlink exists, so the router treats its routes as live.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterable, Iterator
 

@@ -3,8 +3,6 @@
 The other settings are Kafka's defaults.
 """
 
-from __future__ import annotations
-
 import secrets
 import signal
 import subprocess

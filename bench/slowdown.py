@@ -1,7 +1,5 @@
 """What the clients of one gateway see while Kafka is slow. Times are seconds on the monotonic clock."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

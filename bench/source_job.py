@@ -4,8 +4,6 @@ Run by spark-submit (bench.benches.source); arguments: bootstrap, a folder, the 
 prefix and the number of rounds.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Stacks to measure on: the embedded one as users get it, one with a large subscription table, and a sink alone."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

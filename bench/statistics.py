@@ -1,7 +1,5 @@
 """Statistics: percentiles, medians, and the parts of a run around rollovers. Pure; seconds in, seconds out."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Inspects a stack's session store: command counts, memory and log position."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

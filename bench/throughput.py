@@ -1,7 +1,5 @@
 """Measures throughput in rounds that alternate between brokers, so that machine noise affects all equally."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """`sluicemq up` as a child process, as a user runs it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Synthetic edges: they write uplink records as an edge does, and time them until the intake has committed them."""
 
-from __future__ import annotations
-
 import struct
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Keeps the benchmarks out of the wheel, except for the modules that the notebooks use."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from setuptools.command.build_py import build_py

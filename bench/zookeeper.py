@@ -1,7 +1,5 @@
 """A ZooKeeper server on loopback, from the jars of Kafka 3."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The argument parser of the Spark jobs: flags, then the environment, then `--config`."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Mapping, Sequence

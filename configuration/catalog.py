@@ -1,7 +1,5 @@
 """The names of all settings of all components."""
 
-from __future__ import annotations
-
 from configuration.model import Section
 from configuration.sections import authentication, gateway, limits, listeners, node, shared
 from configuration.sources import FILE_VARIABLE

@@ -4,8 +4,6 @@ Binding settings are recorded in Kafka, and a node with another value does not s
 each node, and a difference is a warning. Values are text, by environment variable, and never hold a secret.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 
@@ -73,7 +71,7 @@ def parse_client_type(name: str, value: Any) -> str:
         re.compile(text)
         if len(text) <= _LONGEST_PATTERN:
             return text
-    except (ValueError, re.error, RecursionError, OverflowError):
+    except ValueError, re.error, RecursionError, OverflowError:
         pass
     expected = f"a regular expression of up to {_LONGEST_PATTERN} characters, such as 'app-.*'"
     raise ConfigurationError(

@@ -1,7 +1,5 @@
 """Describes a syntax error in JSON that a person wrote. It never quotes the text, which may hold a secret."""
 
-from __future__ import annotations
-
 from json import JSONDecodeError
 
 
@@ -9,11 +7,8 @@ def describe_json_error(error: Exception) -> str:
     """The line, column and cause of what `json.loads` raised."""
     if not isinstance(error, JSONDecodeError):
         return "it is nested too deeply" if isinstance(error, RecursionError) else "a value cannot be read"
-    before = error.doc[: error.pos].rstrip()
     rest = error.doc[error.pos :]
     cause = error.msg[:1].lower() + error.msg[1:].removesuffix(" at").removesuffix(" starting")
-    if before.endswith(",") and rest.startswith(("}", "]")):  # Python before 3.13 points at the bracket
-        error = JSONDecodeError("trailing comma", error.doc, len(before) - 1)
     if "trailing comma" in error.msg:
         cause = "remove the trailing comma"
     elif rest.startswith(("//", "/*", "#")):

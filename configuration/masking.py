@@ -1,7 +1,5 @@
 """Values without their secrets, for display."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any
@@ -22,7 +20,7 @@ def masked(value: Any, *, is_secret: bool = False) -> Any:
     if isinstance(value, str) and value.lstrip().startswith("{"):
         try:
             value = json.loads(value)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return MASK
     if isinstance(value, dict):
         return {name: masked(inner, is_secret=_looks_secret(name, inner)) for name, inner in value.items()}

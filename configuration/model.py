@@ -1,7 +1,5 @@
 """How a setting is declared, and how pydantic-settings finds its value."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

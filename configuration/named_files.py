@@ -1,7 +1,5 @@
 """Checks the files that settings name."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

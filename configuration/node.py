@@ -1,7 +1,5 @@
 """The validated settings that gateways and coordinators have in common."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pydantic import field_validator

@@ -1,7 +1,5 @@
 """Rates of the form `count:seconds,count:seconds`."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The two places that settings are read from: the environment and the TOML file."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """What every command and job does before it reads its flags."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Collection, Iterable, Mapping

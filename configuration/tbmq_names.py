@@ -1,7 +1,5 @@
 """The variables of TBMQ 2.3 that have another name here, or no effect."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

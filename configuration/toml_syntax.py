@@ -1,7 +1,5 @@
 """Parses TOML, and names an invisible character at which the parser has stopped."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 import unicodedata

@@ -1,7 +1,5 @@
 """Finds names in the environment and the file that no component reads, and what they were meant to be."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Types of settings that are text in the environment and may be arrays or tables in the file."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Annotated, Any

@@ -1,7 +1,5 @@
 """An APPLICATION's position in its Kafka topic, from which its session resumes."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

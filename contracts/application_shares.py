@@ -5,8 +5,6 @@ advance. Its name ends with the *target*, which encodes the filter. Each share g
 whose consumers are the coordinators that serve its members.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import dataclass, field

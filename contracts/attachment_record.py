@@ -1,7 +1,5 @@
 """Records of `tbmq.client.attachments`, from an edge's coordinator to a partition's forwarder. MessagePack, no key."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

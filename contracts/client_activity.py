@@ -4,8 +4,6 @@ The request is a record of `tbmq.client.disconnect.<node>` under a key that no c
 `CommandAnswer`. Neither holds a payload, and a client that nobody asks about costs no record.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from contracts import typed_json

@@ -1,7 +1,5 @@
 """An entry of `most_dropped` in the state record of a node or a sink."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 MAX_LISTED = 20

@@ -3,8 +3,6 @@
 It maps each source partition to the offset up to which a router's records for that client are duplicates.
 """
 
-from __future__ import annotations
-
 from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
 from contracts.shared_record import is_of_dispatcher

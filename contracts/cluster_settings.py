@@ -4,8 +4,6 @@ Key = `setting/<unique id>`, so compaction replaces none; value = JSON. Of a set
 highest revision counts. Concurrent writers therefore agree. A record never holds a secret.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 import zlib

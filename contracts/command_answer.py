@@ -4,8 +4,6 @@ The key is the command id (`session_event.CommandGiven`). The session's owner or
 admin process reads all results and skips those of other processes.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import Any
@@ -67,5 +65,5 @@ def decode(key: bytes | None, value: bytes | None) -> CommandAnswer:
             raise ValueError
         activity = msgspec.convert(fields.get("activity"), ClientActivity | None)
         return CommandAnswer(command, outcome, reasons, activity)
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         raise RecordError("a command's answer is not a JSON object of the documented form") from None

@@ -1,7 +1,5 @@
 """The names of the coordinators' consumer groups. Each topic prefix has its own."""
 
-from __future__ import annotations
-
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 

@@ -1,7 +1,5 @@
 """An integration's message as JSON, its dead letters, and the record that sends one again (docs/integrations.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

@@ -9,8 +9,6 @@ and the message's one tombstone says which it did. The request has no value, so 
 the deletion of an unknown key, and compaction removes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A record of `tbmq.client.disconnect.<node>` that starts or cancels a drain. No client id can be its key."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Key = node id, value = JSON with `at_ms` and `counters`, a map from name to inte
 starts. Names that end in `_now` are gauges.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -58,7 +56,7 @@ def decode(key: bytes | None, value: bytes | None) -> HistoricalRecord:
             and 0 <= at_ms <= _HIGHEST
             and all(type(number) is int and abs(number) <= _HIGHEST for number in counters.values())
         )
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         is_valid = False
     if not is_valid or not node or not all(map(_is_name, (node, *counters))):
         raise RecordError("a gateway's counters are not a JSON object with at_ms and counters")

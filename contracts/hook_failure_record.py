@@ -3,8 +3,6 @@
 The router's plan writes it as JSON, again whenever the message is routed again.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from sluicemq.formats.errors import RecordError

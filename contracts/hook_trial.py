@@ -4,8 +4,6 @@ Only the router can run them, because it alone has their lookups and functions. 
 holds no payload. A request has the key `request`, and an answer the request's id.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from contracts import typed_json

@@ -1,7 +1,5 @@
 """What a gateway and the integration worker agree on, beyond MQTT 5."""
 
-from __future__ import annotations
-
 CONNECT_PROPERTY = ("sluicemq-client", "integration")
 """A CONNECT with this user property is rejected with 0x83 unless it can have an APPLICATION's queue. Without
 authentication, it makes the client an APPLICATION."""

@@ -4,8 +4,6 @@ Python parses an escaped lone surrogate, but cannot convert it to UTF-8 or Arrow
 read, so that it cannot crash a later writer.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

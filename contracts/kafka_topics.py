@@ -3,8 +3,6 @@
 The names follow TBMQ, so that its operators recognize them. The prefix is configurable.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import zlib

@@ -3,8 +3,6 @@
 Stored offsets depend on the mapping from topic to partition, so it must never change for existing rules.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import uuid

@@ -9,8 +9,6 @@ are never dropped: whoever reads its queue restores them from the log.
 `stores/write_batch.lua` follows the same rules as `Overflow.settled`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple

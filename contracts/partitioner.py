@@ -3,8 +3,6 @@
 It is the default of Java producers, including Spark's Kafka sink. librdkafka calls it `murmur2_random`.
 """
 
-from __future__ import annotations
-
 _MULTIPLIER = 0x5BD1E995
 _SEED = 0x9747B28C
 _UINT32 = 0xFFFF_FFFF

@@ -7,8 +7,6 @@ A message is *pending* (send PUBLISH), *received* (got a PUBREC; send only PUBRE
 idempotent, because the last record about an offset determines its state.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections import defaultdict
@@ -16,7 +14,6 @@ from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 from json.encoder import encode_basestring
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -27,7 +24,6 @@ from contracts.retained_record import is_copy
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import SHARE_PREFIX
 
-T = TypeVar("T")
 _NO_GROUP = ""  # represents all of a client's non-shared filters
 
 
@@ -199,7 +195,7 @@ class Position:
     """`Repeats.to_json()` at that offset."""
 
 
-class PendingBacklog(Generic[T]):
+class PendingBacklog[T]:
     """One client's unacknowledged messages. `T` is the caller's message type."""
 
     def __init__(self, pending: Mapping[int, T] | None = None, received: Iterable[int] = ()) -> None:

@@ -10,8 +10,6 @@ makes the key hash to their partition. They all get its message; an acknowledgem
 A message is identified by its offset. The packet id derives from it, so every gateway resends with the same id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -262,7 +260,7 @@ def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes 
         return Event(offset, client_id, known, is_counted=value != _UNCOUNTED)
     try:
         offsets = _OFFSETS.decode(value or b"")
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         raise RecordError(f"the value of an {EVENT} {known} is not a JSON array of offsets") from None
     if known is EventKind.DROPPED and len(offsets) not in (2, 3):
         raise RecordError(f"the value of an {EVENT} {known} is not an offset and one or two counts")

@@ -1,7 +1,5 @@
 """A presence message: one change of a client's state, on `$SYS/clients/<client>/state` (docs/presence.md)."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import dataclass, replace

@@ -7,8 +7,6 @@ reader of the route table emits a row with just that key; so the ordinary join a
 A fence has the same key and gets no answer. It names the table versions that the records after it rely on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

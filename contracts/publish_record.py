@@ -4,8 +4,6 @@ Key = topic name (UTF-8), value = the unmodified payload; everything else is in 
 write one, and external producers may omit all headers. docs/development/kafka-format.md describes the format for users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -233,7 +231,7 @@ def decode_routes(header: bytes | None) -> tuple[RouteHit, ...]:
             for row in json_text.load(header)
             for node in clients_of(str(row["node"]))
         )
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         raise RecordError(f"header {h.ROUTES} is not a JSON array of {{filter, kind, node}}") from None
 
 

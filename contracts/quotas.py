@@ -1,7 +1,5 @@
 """How much of a quota is used, as nodes report it. A quota is named by its setting."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 RETAINED, RETAINED_BYTES = "SLUICEMQ_RETAINED_MAX", "SLUICEMQ_RETAINED_MAX_BYTES"

@@ -3,10 +3,8 @@
 They are copies of what Kafka or the store has, so a holder can evict them and read them again when they are due.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from contracts.persisted_record import RECIPIENT_BYTES, Message
 
@@ -21,10 +19,7 @@ class Evictable(Protocol):
         """Free its messages."""
 
 
-Holder = TypeVar("Holder", bound=Evictable)
-
-
-class ReadAheadBudget(Generic[Holder]):
+class ReadAheadBudget[Holder: Evictable]:
     """Above the bound, the largest queues are evicted."""
 
     def __init__(self, max_bytes: int) -> None:

@@ -6,8 +6,6 @@ Version 3 has an ordinary will in its session's record, instead of a record of i
 Older readers would miss those messages and wills, so a cluster writes a version only once it has recorded its setting.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Annotated
 

@@ -4,8 +4,6 @@ A message takes at most the packet limit plus `ENVELOPE_BYTES`. `tbmq.msg.all` a
 leaves room for in-band routes. Each later topic allows 1 MiB more, so none rejects an acknowledged message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

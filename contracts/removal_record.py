@@ -4,8 +4,6 @@ Key = client id, value = JSON with `due_at_ms`. A tombstone marks the deletion a
 that of the client's session.
 """
 
-from __future__ import annotations
-
 from contracts import json_text
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -27,7 +25,7 @@ def decode(key: bytes | None, value: bytes | None) -> tuple[str, int | None]:
         return client_id, None
     try:
         due_at_ms = json_text.load(value)["due_at_ms"]
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         due_at_ms = None
     if type(due_at_ms) is not int:
         raise RecordError("the removal of an application is not a JSON object with due_at_ms")

@@ -5,8 +5,6 @@ Key = topic name (UTF-8), value = the unmodified payload; null deletes. The head
 gateways may append here in a different order than they published.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 No I/O and no clock. Times are epoch milliseconds.
 """
 
-from __future__ import annotations
-
 import heapq
 import sys
 from collections import Counter

@@ -5,8 +5,6 @@ the nodes of non-persistent subscribers, and separately to each persistent clien
 DEVICE, through its own Kafka topic for an APPLICATION. A share group gets one record, and a member is chosen later.
 """
 
-from __future__ import annotations
-
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND, SubscriptionRecord
 from sluicemq.formats.topics import is_exclusive
 

@@ -4,8 +4,6 @@ Key = the source partition in `tbmq.msg.all` as text, so that one source partiti
 value and headers = those of the publish (without `routes`), then `topic`, `id` and `filter`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The records of `tbmq.sys.router`. Only the last record of each key and partition counts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

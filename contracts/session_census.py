@@ -4,8 +4,6 @@ The owner commits it as offset metadata for `tbmq.client.session.event.request`,
 `sessions=12 applications=3`. An offset without it means zero sessions.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

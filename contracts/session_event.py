@@ -5,11 +5,9 @@ Events are in `tbmq.client.session.event.request`, keyed by client id; answers i
 and unknown fields are ignored. A `connect` carries the client's will in its headers (will_record.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar, get_args
+from typing import Any, get_args
 
 import msgspec
 
@@ -35,7 +33,6 @@ ADMINISTRATIVE_ACTION = 0x98
 MOST_DECLINED = 2_000
 """Offsets in one `SharesDeclined`."""
 
-T = TypeVar("T")
 _INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
 _MALFORMED = "a session's event is not a JSON object of the documented form"
 
@@ -462,7 +459,7 @@ def decode_disconnect(value: bytes | None) -> DisconnectWanted:
         raise RecordError(_MALFORMED) from None
 
 
-def _decode(value: bytes | None, kinds: Mapping[str, type[T]]) -> T:
+def _decode[T](value: bytes | None, kinds: Mapping[str, type[T]]) -> T:
     try:
         fields = json_text.load(value or b"")
         return from_fields(kinds[fields["type"]], fields)
@@ -470,7 +467,7 @@ def _decode(value: bytes | None, kinds: Mapping[str, type[T]]) -> T:
         raise RecordError(_MALFORMED) from None
 
 
-def from_fields(kind: type[T], fields: dict[str, Any]) -> T:
+def from_fields[T](kind: type[T], fields: dict[str, Any]) -> T:
     """The reverse of `as_fields`.
 
     Raises:

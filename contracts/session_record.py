@@ -11,8 +11,6 @@ All records of a client are in the partition of its client id, and only that par
 A tombstone deletes the entry.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -326,7 +324,7 @@ def idle_session(value: bytes) -> IdleSession | None:
     """Read only that much of a session's own record; None for any other session."""
     try:
         return _IDLE_SESSIONS.decode(value)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Rules for a session's subscriptions that edges and session owners share."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 
 from contracts.application_shares import share_target

@@ -3,17 +3,13 @@
 Their state is not stored: after an aborted transaction or a takeover, the dispatcher chooses again.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
 from hashlib import blake2b
-from typing import Protocol, TypeVar
-
-from typing_extensions import override
+from typing import Protocol, override
 
 from sluicemq.formats.topics import parse_share
 
@@ -61,13 +57,10 @@ class Candidate(Protocol):
         """The gateway that it is connected to."""
 
 
-C = TypeVar("C", bound=Candidate)
-
-
 class Strategy(Protocol):
     """Chooses for one group."""
 
-    def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
+    def choose[C: Candidate](self, origin: Origin, candidates: Sequence[C], /) -> C:
         """Choose from a non-empty list of candidates."""
 
 
@@ -79,7 +72,7 @@ class RoundRobin(Strategy):
         self._index = 0
 
     @override
-    def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:
+    def choose[C: Candidate](self, _origin: Origin, candidates: Sequence[C], /) -> C:
         index = self._index
         if index >= len(candidates) or candidates[index].client_id != self._last:
             index = next(
@@ -95,7 +88,7 @@ class Random(Strategy):
     """A random member."""
 
     @override
-    def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:
+    def choose[C: Candidate](self, _origin: Origin, candidates: Sequence[C], /) -> C:
         return random.choice(candidates)  # noqa: S311 - not security-sensitive  # nosec B311
 
 
@@ -111,7 +104,7 @@ class Hash(Strategy):
         self._key = key
 
     @override
-    def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
+    def choose[C: Candidate](self, origin: Origin, candidates: Sequence[C], /) -> C:
         key = blake2b(self._key(origin).encode(), digest_size=16).digest()
 
         def weight(candidate: C) -> tuple[bytes, str]:
@@ -129,7 +122,7 @@ class Sticky(Strategy):
         self._random = Random()
 
     @override
-    def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
+    def choose[C: Candidate](self, origin: Origin, candidates: Sequence[C], /) -> C:
         for candidate in candidates:
             if candidate.client_id == self._last:
                 return candidate
@@ -148,7 +141,7 @@ class Local(Strategy):
         self._random = Random()
 
     @override
-    def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
+    def choose[C: Candidate](self, origin: Origin, candidates: Sequence[C], /) -> C:
         near = [candidate for candidate in candidates if candidate.node == origin.node]
         return self._random.choose(origin, near or candidates)
 

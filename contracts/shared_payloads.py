@@ -1,16 +1,11 @@
 """Lets the copies of a large payload be one object, however often a process reads it (I25). No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections import OrderedDict
-from typing import Generic, TypeVar
 
 SMALLEST_PAYLOAD = 1_024
 """A smaller one takes less memory than the rest of its message."""
-
-T = TypeVar("T")
 
 
 def digest_of(content: bytes) -> bytes:
@@ -18,7 +13,7 @@ def digest_of(content: bytes) -> bytes:
     return hashlib.blake2b(content, digest_size=32).digest()
 
 
-class RecentlyUsed(Generic[T]):
+class RecentlyUsed[T]:
     """Values by digest, within a number of bytes."""
 
     def __init__(self, max_bytes: int) -> None:

@@ -10,8 +10,6 @@ A dispatched record gets a new `id`. In the persisted log, source partition = `S
 offset in `tbmq.msg.shared`, so that a record has the same id each time it is dispatched.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Sequence
@@ -190,5 +188,5 @@ def decode_state(value: bytes) -> DispatchState:
         source = int(fields.get("source", 0))
         writer = str(fields.get("writer", ""))
         return DispatchState(int(fields["next"]), int(fields["sequence"]), repeats, source, writer)
-    except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
+    except ValueError, KeyError, TypeError, OverflowError, RecursionError:
         raise RecordError("a dispatcher's state is not JSON with next, sequence and repeats") from None

@@ -1,7 +1,5 @@
 """What a cluster needs for a number of devices (docs/sizing.md)."""
 
-from __future__ import annotations
-
 ROUTES_PER_DEVICE = 4
 """The routes of a persistent session with two subscriptions of its own at QoS 1."""
 DEFAULT_HEAP_MIB = 640

@@ -5,8 +5,6 @@ component that misses a few intervals is unresponsive; one that shuts down clean
 component from the list. Readers skip keys and fields that they do not know.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from math import ceil

@@ -4,8 +4,6 @@ Key = client id + U+0000 + filter as subscribed (share prefix included), value =
 partition is `kafka_topics.subscription_partition(filter)`.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Any
@@ -142,7 +140,7 @@ def decode(key: bytes | None, value: bytes) -> SubscriptionRecord:
             online=fields.get("online") is not False,
         )
     # Deep nesting raises RecursionError, and Infinity raises OverflowError.
-    except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError:
         raise RecordError(
             "a subscription's value is not a JSON object with at least filter and node"
         ) from None

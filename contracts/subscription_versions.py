@@ -9,10 +9,8 @@ A publish can get the old routes and still be appended after the end. Its `route
 Coordinators add the header only while a persistent session subscribes at QoS 0, so its absence is evidence too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from contracts.publish_record import is_older_version
 from contracts.routed_record import includes
@@ -66,15 +64,11 @@ class MessageOrigin(NamedTuple):
         return is_older_version(self.routes_version, change.routes_version)
 
 
-_Subscription = TypeVar("_Subscription", bound=SubscriptionOptions)
-_Change = TypeVar("_Change", bound=ChangeBounds)
-
-
-def possible_versions(
+def possible_versions[Subscription: SubscriptionOptions, Change: ChangeBounds](
     message: MessageOrigin,
-    current: Mapping[str, _Subscription],
-    changes: Iterable[tuple[_Change, Mapping[str, _Subscription | None]]],
-) -> Iterator[tuple[_Change | None, Mapping[str, _Subscription]]]:
+    current: Mapping[str, Subscription],
+    changes: Iterable[tuple[Change, Mapping[str, Subscription | None]]],
+) -> Iterator[tuple[Change | None, Mapping[str, Subscription]]]:
     """Undo one change after another, for as long as the message may have been routed before it.
 
     Args:
@@ -88,7 +82,7 @@ def possible_versions(
         to get it, which is None for the current version.
     """
     version = current
-    last_undone: _Change | None = None
+    last_undone: Change | None = None
     is_possible = True
     lacks_header = message.routes_version is None
     for change, before in changes:
@@ -123,8 +117,8 @@ def is_queued_by(version: Mapping[str, SubscriptionOptions], message: MessageOri
     )
 
 
-def _undo(
-    version: Mapping[str, _Subscription], before: Mapping[str, _Subscription | None]
-) -> dict[str, _Subscription]:
+def _undo[Subscription: SubscriptionOptions](
+    version: Mapping[str, Subscription], before: Mapping[str, Subscription | None]
+) -> dict[str, Subscription]:
     merged = {**version, **before}
     return {filter: subscription for filter, subscription in merged.items() if subscription is not None}

@@ -4,8 +4,6 @@
 * `tenant-sessions/<partition>/<mount point>`: its sessions in one partition, written by that partition's owner.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 

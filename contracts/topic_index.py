@@ -4,16 +4,11 @@ Each topic has a number. There is a compressed bitmap of topics per (depth, leve
 matches are the intersection of its bitmaps, which takes tens of microseconds per million topics.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import Generic, TypeVar
 
 from pyroaring import BitMap
 
 from sluicemq.formats.topics import matches
-
-T = TypeVar("T")
 
 _DEPTH = 32
 """Indexed levels. Deeper topics are also compared one by one."""
@@ -23,7 +18,7 @@ _DEEP_STEPS = 8
 """The same where each may be a comparison of thousands of levels."""
 
 
-class TopicIndex(Generic[T]):
+class TopicIndex[T]:
     """Topic → value, and values by filter."""
 
     def __init__(self) -> None:

@@ -1,7 +1,5 @@
 """An operator's changes to the settings of Kafka topics, for clusters that restrict them."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase

@@ -3,8 +3,6 @@
 A switch: key = the trace's id, value = JSON. A step: key = node id, value = JSON. Neither ever holds a payload.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -79,7 +77,7 @@ def decode_switch(key: bytes | None, value: bytes | None) -> TraceSwitch:
         )
         if is_valid and filter is not None:
             validate_filter(filter)
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError, TopicError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError, TopicError:
         is_valid = False
     if not is_valid:
         raise RecordError("a trace is not a JSON object with client or filter, and until_ms")
@@ -108,7 +106,7 @@ def decode_step(value: bytes | None) -> dict[str, Any]:
             and all(isinstance(found[name], kind) for name, kind in _STEP_FIELDS.items() if name in found)
             and ("kafka" not in found or _is_position(found["kafka"]))
         )
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         is_valid = False
     if not is_valid:
         raise RecordError("a step of a trace is not a JSON object with step, node, traces and at_ms")

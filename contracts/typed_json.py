@@ -4,20 +4,16 @@ Missing fields take their default. Unknown fields are ignored, for forward compa
 the standard library writes, because msgspec spells some floats differently from the stored records.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from contracts import json_text
 from sluicemq.formats.errors import RecordError
-
-T = TypeVar("T")
 
 IN_HEADERS = {"in_headers": True}
 """The metadata of a field that a record has in its headers instead."""
@@ -63,7 +59,7 @@ def _plain(value: Any, with_defaults: bool) -> Any:
     return value
 
 
-def load(kind: type[T], value: bytes | None, what: str) -> T:
+def load[T](kind: type[T], value: bytes | None, what: str) -> T:
     """Read a dataclass.
 
     Args:
@@ -79,7 +75,7 @@ def load(kind: type[T], value: bytes | None, what: str) -> T:
         _check_numbers(plain(record))
     except (msgspec.ValidationError, OverflowError) as error:
         raise RecordError(f"{what} is not a JSON object of the documented form: {error}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise RecordError(f"{what} is not a JSON object of the documented form") from None
     return record
 

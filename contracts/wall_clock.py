@@ -4,8 +4,6 @@ A machine's clock may be wrong by any amount. Once a process has learnt the clus
 ignores steps of the machine's clock. A remote edge learns it from its coordinator, and the others from Kafka.
 """
 
-from __future__ import annotations
-
 import time
 
 _UPTIME = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)  # Linux's monotonic clock stops in suspend

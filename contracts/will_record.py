@@ -4,8 +4,6 @@ A will is carried in record headers, both in the `connect` event and in `tbmq.cl
 so a will is barely larger than in its packet and fits wherever a publish fits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import chain

@@ -1,7 +1,5 @@
 """What a starting coordinator accepts before it knows how much of a quota is used."""
 
-from __future__ import annotations
-
 from contracts.quotas import fits
 
 _SHARE = (

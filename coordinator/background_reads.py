@@ -1,13 +1,10 @@
 """Reads queues for a thread that serves many clients, so that only the client or group concerned waits (I27)."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Generic, TypeVar
 
 from kafkaio import KafkaException
 from sluicemq.kafka.errors import KafkaNotReadyError
@@ -20,11 +17,8 @@ _MOST_ALONE = 3  # reads at a time, which bounds the memory and the size of that
 _RETRY = 2.0  # seconds
 _EXPECTED = (KafkaException, KafkaNotReadyError, StoreUnavailableError)
 
-Request = TypeVar("Request")
-Result = TypeVar("Result")
 
-
-class BackgroundReads(Generic[Request, Result]):
+class BackgroundReads[Request, Result]:
     """Only the serving thread may call it.
 
     Listing a queue reads the log from the store's position on. That range is the same for all queues, so the listings

@@ -1,7 +1,5 @@
 """A coordinator's validated settings. `configuration.sections` declares them."""
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import Self
 

@@ -1,7 +1,5 @@
 """What the components of one coordinator incarnation share."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import Callable, Mapping

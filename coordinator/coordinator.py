@@ -1,7 +1,5 @@
 """The coordinator role, assembled in dependency order."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """The transactional id of a node: its gateway writes under it, and session owners fence it (ADR 10)."""
 
-from __future__ import annotations
-
 from contracts.kafka_topics import KafkaTopics
 
 

@@ -1,7 +1,5 @@
 """What a starting coordinator checks and creates in Kafka."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 

@@ -1,15 +1,11 @@
 """The link of an edge in the coordinator's own process: direct calls, with no encoding and no Kafka hop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, override
 
-from typing_extensions import override
-
-from contracts.link.messages import AnswerT, Event, EventT, Query, Request
+from contracts.link.messages import Event, Query, Request
 from contracts.link.port import Done, InboundMessage, Link, Log
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.node_transactions import Record
@@ -70,7 +66,7 @@ class LocalLink(Link):
         self._services.dispatch(self._peer, request, self._emit)
 
     @override
-    def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
+    def ask[AnswerT: Event](self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
 
         def answer(event: Any) -> None:
             self._loop.call_soon(answered, event)
@@ -78,7 +74,7 @@ class LocalLink(Link):
         self._services.dispatch(self._peer, query, answer)
 
     @override
-    def listen(self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
+    def listen[EventT: Event](self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
         self._listeners[kind].append(listener)
 
     def _emit(self, event: Event) -> None:

@@ -1,7 +1,5 @@
 """Maps the logs that edges contribute to onto Kafka topics, and appends to them from the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

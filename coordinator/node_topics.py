@@ -1,7 +1,5 @@
 """The definitions of any gateway's Kafka topics, for the roles that write to them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 

@@ -1,16 +1,13 @@
 """Dispatches the requests of edges to the components that serve them. Everything here runs in the event loop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from contracts.link import messages
-from contracts.link.messages import Event, Query, Request, RequestT
+from contracts.link.messages import Event, Query, Request
 from sluicemq.formats.errors import RecordError
 
-QueryT = TypeVar("QueryT", bound=Query[Any])
 Answer = Callable[[Event], None]
 
 
@@ -37,12 +34,16 @@ class Services:
         self._on_open: list[Callable[[Peer], None]] = []
         self._on_close: list[Callable[[Peer], None]] = []
 
-    def on_request(self, kind: type[RequestT], handler: Callable[[Peer, RequestT], None]) -> None:
+    def on_request[RequestT: Request](
+        self, kind: type[RequestT], handler: Callable[[Peer, RequestT], None]
+    ) -> None:
         """Handle a type of request."""
         self._kinds[kind.__name__] = kind
         self._handlers[kind] = lambda peer, request, _answer: handler(peer, request)
 
-    def on_query(self, kind: type[QueryT], handler: Callable[[Peer, QueryT, Answer], None]) -> None:
+    def on_query[QueryT: Query[Any]](
+        self, kind: type[QueryT], handler: Callable[[Peer, QueryT, Answer], None]
+    ) -> None:
         """Handle a type of query. The handler answers once, at any time, unless the peer closes first."""
         self._kinds[kind.__name__] = kind
         self._handlers[kind] = handler

@@ -1,7 +1,5 @@
 """Checks the binding settings of this node, and of remote edges, which cannot read the cluster's."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import closing

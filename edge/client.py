@@ -1,7 +1,5 @@
 """An MQTT client for the demo and the benches: a thin asyncio wrapper around the sans-I/O core."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any, cast

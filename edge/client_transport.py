@@ -1,7 +1,5 @@
 """Connects the sans-I/O client core to an asyncio transport."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from typing import cast

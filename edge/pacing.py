@@ -1,7 +1,5 @@
 """Spreads messages evenly over time. No I/O."""
 
-from __future__ import annotations
-
 _GRAIN = 0.05  # seconds of unused allowance that carry over, because timers fire late
 
 

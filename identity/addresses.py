@@ -1,19 +1,15 @@
 """IP addresses and ranges. An IPv4-mapped IPv6 address or range counts as IPv4."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
-from typing import Generic, TypeVar
 
 from identity.errors import InvalidError
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
 
-_Value = TypeVar("_Value")
 _MAPPED_PREFIX = 96  # bits of ::ffff:0:0
 _EUI_64 = re.compile(r"(?:[0-9a-f]{2}:){7}[0-9a-f]{2}", re.IGNORECASE)  # a common client id, and valid IPv6
 _IPV4_LIKE = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}(?:[/:]\d+|\s*-\s*[\d.]+)?")
@@ -57,20 +53,20 @@ def is_address(text: str) -> bool:
     return ":" in text and not _EUI_64.fullmatch(text) and parse_address(text.partition("/")[0]) is not None
 
 
-class NetworkIndex(Generic[_Value]):
+class NetworkIndex[Value]:
     """Values by range. A search takes one lookup for each prefix length in use, whatever the number of ranges."""
 
     def __init__(self) -> None:
         # IP version → host bits → prefix → values
-        self._tables: dict[int, dict[int, dict[int, list[_Value]]]] = {4: {}, 6: {}}
+        self._tables: dict[int, dict[int, dict[int, list[Value]]]] = {4: {}, 6: {}}
 
-    def add(self, network: Network, value: _Value) -> None:
+    def add(self, network: Network, value: Value) -> None:
         """Add a range."""
         host_bits = network.max_prefixlen - network.prefixlen
         table = self._tables[network.version].setdefault(host_bits, {})
         table.setdefault(int(network.network_address) >> host_bits, []).append(value)
 
-    def containing(self, address: Address) -> Iterator[_Value]:
+    def containing(self, address: Address) -> Iterator[Value]:
         """The values of the ranges that contain an address."""
         number = int(address)
         for host_bits, table in self._tables[address.version].items():

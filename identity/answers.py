@@ -4,8 +4,6 @@ Providers run in the configured order. `Success` accepts the client, `Failure` r
 next provider. Results never contain a password, token or key.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 

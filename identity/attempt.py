@@ -1,7 +1,5 @@
 """The input to authentication providers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 
@@ -14,8 +12,9 @@ class ConnectAttempt:
     username: str | None = None
     password: bytes | None = field(default=None, repr=False)
     certificates: tuple[bytes, ...] = field(default=(), repr=False)
-    """The chain that TLS **verified**, leaf first, in DER: `SSLObject.get_verified_chain()`, or before Python 3.13 only
-    `getpeercert(True)`. Never use `get_unverified_chain()`, whose content the client controls.
+    """The chain that TLS **verified**, leaf first, in DER: `SSLObject.get_verified_chain()`.
+
+    Never use `get_unverified_chain()`, whose content the client controls.
     """
     address: str | None = None
     """The client's IP address, as reported by a trusted proxy if there is one."""

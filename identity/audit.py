@@ -1,7 +1,5 @@
 """The audit trail: administrators' logins, and what they changed. Callers must pass no secret."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

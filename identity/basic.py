@@ -1,7 +1,5 @@
 """The basic provider: client id, user name, or both, and a password."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from identity.answers import Answer, Failure, Skipped

@@ -1,7 +1,5 @@
 """The in-memory block list that gateways check at each CONNECT. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum

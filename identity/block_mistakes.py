@@ -1,7 +1,5 @@
 """Recognizes block values that cannot match, or do not match what their author meant."""
 
-from __future__ import annotations
-
 import re
 
 from identity.addresses import is_address

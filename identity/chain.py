@@ -6,8 +6,6 @@ fails closed: an exception in a provider rejects the client.
 An MQTT 5.0 CONNECT with an authentication method goes only to that method's provider; see `new_conversation`.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from typing import Protocol, runtime_checkable

@@ -4,8 +4,6 @@ The API and the command line enter `recording` for each request or command. Outs
 recorded. This module must not import the SQL libraries, because every command loads it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

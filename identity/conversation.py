@@ -3,8 +3,6 @@
 The gateway relays opaque data in CONNECT, AUTH and CONNACK. Each re-authentication is a new exchange.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field

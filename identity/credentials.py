@@ -3,8 +3,6 @@
 Secrets appear only as password hashes and salted SCRAM keys, which `repr` omits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum

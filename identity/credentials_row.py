@@ -1,7 +1,5 @@
 """Converts credentials to and from database rows, and computes their lookup keys."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

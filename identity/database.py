@@ -4,8 +4,6 @@ Every change increments its group's revision in the same transaction, which seri
 that sees a revision sees all changes up to it. All calls block, so gateways make them in a thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum

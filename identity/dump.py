@@ -1,7 +1,5 @@
 """Copies all rows of the identity database, in a form that does not depend on the database server."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Creates the identity database's engine with `stores.sql_engine`, and restricts access to an SQLite file."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable

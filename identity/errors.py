@@ -11,8 +11,6 @@ IdentityError
 Messages never contain a password, including a URL's, or a hash.
 """
 
-from __future__ import annotations
-
 
 class IdentityError(Exception):
     """Base class of identity errors; the message is one sentence."""

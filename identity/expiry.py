@@ -1,7 +1,5 @@
 """Deletes expired rows so that a clock that is ahead cannot empty a table. Queries hide them meanwhile."""
 
-from __future__ import annotations
-
 import logging
 
 from sqlalchemy import delete, func, select

@@ -3,8 +3,6 @@
 They share a list with RE2 patterns and start with a marker that is invalid RE2, so the two cannot be confused.
 """
 
-from __future__ import annotations
-
 import re
 
 from identity.errors import InvalidError

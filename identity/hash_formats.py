@@ -1,7 +1,5 @@
 """Recognizes password hashes, supported or not, so that none is mistaken for a password."""
 
-from __future__ import annotations
-
 import re
 
 _HASH = re.compile(

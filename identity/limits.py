@@ -1,7 +1,5 @@
 """The limits that credentials can carry."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Tokens are random and stored only as hashes. Removing a user or changing their p
 immediately; a role change applies from the next request.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Times are epoch milliseconds. A `*_key` is the hex SHA-256 of a unique value, si
 index.
 """
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Integer
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 

@@ -1,7 +1,5 @@
 """Mosquitto's own hash formats: `$6$salt$digest` (SHA-512) and `$7$iterations$salt$digest` (PBKDF2-SHA-512)."""
 
-from __future__ import annotations
-
 import binascii
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """Keeps mount points apart. If one lay inside another, the outer tenant would own the inner one's topics (I29)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from identity.errors import InvalidError

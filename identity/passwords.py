@@ -3,8 +3,6 @@
 Deliberately slow, about 25 ms of CPU each: call it in a thread, never on the event loop.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import lru_cache
@@ -96,7 +94,7 @@ def is_password(password: bytes, password_hash: str) -> bool:
         return bcrypt.checkpw(password[:_BCRYPT_PASSWORD_BYTES], password_hash.encode())
     try:
         return _HASHER.verify(password_hash, password)
-    except (VerificationError, InvalidHashError):
+    except VerificationError, InvalidHashError:
         return False
 
 

@@ -4,8 +4,6 @@ A pattern must match the whole string, and `.` matches any character. `${clienti
 the client's values, escaped so that they match literally.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from enum import StrEnum
@@ -155,7 +153,7 @@ def _compiled(filled: str) -> re2._Regexp[str] | None:
     """Compile a pattern, or return None. Failures are cached too, since they can be slow."""
     try:
         return _compile(filled)
-    except (re2.error, UnicodeEncodeError):
+    except re2.error, UnicodeEncodeError:
         return None
 
 

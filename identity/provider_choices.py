@@ -3,8 +3,6 @@
 A gateway's environment overrides it setting by setting, so operators can pin values that the API must not change.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

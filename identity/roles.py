@@ -1,7 +1,5 @@
 """Roles of admin users."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -3,8 +3,6 @@
 Another broker's placeholder is rejected. Any other doubt is a warning, because a topic may contain those characters.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from typing import NamedTuple

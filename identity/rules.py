@@ -3,8 +3,6 @@
 Safe on the event loop: there is no I/O, a check takes microseconds, and topics are cached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Normalizes SCRAM user names with SASLprep (RFC 4013)."""
 
-from __future__ import annotations
-
 from scramp import ScramException, ScramMechanism
 
 from identity.errors import InvalidError

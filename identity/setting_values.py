@@ -3,8 +3,6 @@
 Errors give the remedy, and never quote a secret or a URL, which may contain one.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import logging
 from collections.abc import Collection

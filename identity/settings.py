@@ -4,11 +4,9 @@ The environment and the configuration file override the database (`identity.stor
 enabled providers are validated. Errors name the setting and never show its value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from pydantic import ValidationError, field_validator
 from pydantic_settings import SettingsConfigDict
@@ -32,8 +30,6 @@ from identity.verified_passwords import VerifiedPasswords
 class CredentialsLookup(BasicLookup, X509Lookup, ScramLookup, NamedLookup, Protocol):
     """All providers' database queries; implemented by `identity.stored_credentials`."""
 
-
-_Settings = TypeVar("_Settings", bound=Section)
 
 PROVIDERS = ("basic", "x509", "jwt", "http", "scram", "anonymous")
 """The available providers."""
@@ -171,9 +167,9 @@ def settings_of(
     return AuthenticationSettings(tuple(names), **known)  # type: ignore[arg-type] # each of its own class
 
 
-def _loaded(
-    settings: type[_Settings], stored: Mapping[str, Any], *, with_environment: bool = True
-) -> _Settings:
+def _loaded[Settings: Section](
+    settings: type[Settings], stored: Mapping[str, Any], *, with_environment: bool = True
+) -> Settings:
     try:
         return settings.from_values({**stored, **(settings.configured() if with_environment else {})})
     except ValidationError as error:

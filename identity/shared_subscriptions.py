@@ -3,8 +3,6 @@
 This is the desired state; `sluicemq share` creates the Kafka topics and reconciles them with it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from sqlalchemy import delete, select

@@ -4,8 +4,6 @@ Nothing is stored: each request brings its token, so the proxy decides when a lo
 a user is never trusted, because anyone who can reach the server could send it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Self
 

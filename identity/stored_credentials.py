@@ -1,7 +1,5 @@
 """The repository of MQTT credentials, used by providers, the CLI and the API."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice

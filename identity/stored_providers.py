@@ -1,7 +1,5 @@
 """The repository of provider configuration. It rejects any configuration that a gateway could not load."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 Unauthenticated clients control its content and growth, so values are truncated and only the newest rows are kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Users of the console and admin API. There is no default user or password."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from sqlalchemy import delete, exc, func, select

@@ -4,8 +4,6 @@ An entry is an HMAC of the stored hash and the password under a random per-proce
 password change yields a different HMAC. Only successes are cached, so timing reveals no more than the result does.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 import time

@@ -3,21 +3,16 @@
 A queue at a provider that keeps answering is no such wait: letting more clients in would only make them time out there.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
-from typing import TypeVar
 
 from identity.answers import Failure, Skipped
 
 OUTSIDE_WAITS: ContextVar[Callable[[int], None]] = ContextVar("outside_waits", default=lambda _change: None)
 """In the task of an authentication: gets 1 when such a wait begins, and -1 when it ends."""
 _SILENCE = 2.0  # seconds without an answer; several times the slowest password check
-
-Result = TypeVar("Result")
 
 
 @contextmanager
@@ -38,7 +33,7 @@ class ProviderWatch:
         self._pending = 0
         self._answered_at = 0.0
 
-    async def ask(self, call: Awaitable[Result]) -> Result:
+    async def ask[Result](self, call: Awaitable[Result]) -> Result:
         """Await one of its answers; as an `outside_wait` if it hangs."""
         began_at = time.monotonic()
         if not self._pending:

@@ -6,8 +6,6 @@ it: `.*`, `.+`, `[^/]*` and `[^/]+` for `+`, and only the first two for `#`. A l
 `#`) allows that wildcard explicitly. No other token matches a marker.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from identity.patterns import PATTERN_CACHE_SIZE, Kind, matches, parts

@@ -1,7 +1,5 @@
 """Checks a component's binding settings against the cluster's, and records those that the cluster lacks (I18)."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

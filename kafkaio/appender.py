@@ -9,8 +9,6 @@ ends the linger by flushing for a millisecond: pacing is left to the callers (`b
 enough: there, the records for an edge's uplink wait here until the producer can send them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

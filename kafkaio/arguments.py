@@ -1,7 +1,5 @@
 """The `--kafka` and `--kafka-config` options of the Spark jobs."""
 
-from __future__ import annotations
-
 import argparse
 
 from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection

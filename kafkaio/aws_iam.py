@@ -1,7 +1,5 @@
 """OAUTHBEARER tokens for the IAM login of Amazon MSK, signed by AWS's library."""
 
-from __future__ import annotations
-
 import logging
 import os
 import re

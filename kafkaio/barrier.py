@@ -4,20 +4,15 @@ One offset query serves all waiting items. It asks for the high watermark, becau
 an open transaction; the barrier then waits for that transaction to end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar
 
 from kafkaio.batching import Batcher
 from kafkaio.end_offsets import EndOffsets, Ends
 from kafkaio.tail import LogTail
 from sluicemq.kafka.connection import Kafka
 
-Item = TypeVar("Item")
 
-
-class LogBarrier(Generic[Item]):
+class LogBarrier[Item]:
     """Holds items until the tail reaches end offsets that were read after they arrived; releases them in order."""
 
     def __init__(

@@ -1,7 +1,5 @@
 """Batched polling, shared by the continuous reader and the range reader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -104,7 +102,7 @@ def draining(records: list[Message]) -> Iterator[Message]:
         yield records.pop()
 
 
-def follow(kafka: Kafka, start: TopicPartition) -> Generator[Message | None, None, None]:
+def follow(kafka: Kafka, start: TopicPartition) -> Generator[Message | None]:
     """A partition's records in the caller's thread, without end; None while idle, to let it check a deadline.
 
     Close the generator to disconnect.

@@ -5,14 +5,11 @@
 * Work that nobody waits for has a deadline instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque
 from collections.abc import Callable, Hashable
-
-from typing_extensions import override
+from typing import override
 
 UNHURRIED = 0.25
 """Seconds for which work that nobody waits for is collected."""

@@ -1,7 +1,5 @@
 """Reads the clocks of Kafka's brokers: each dates an empty record in a topic with `LogAppendTime`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ librdkafka queues its lines until the client is polled. So only clients that are
 get `QUIET`, and their callers see failures as exceptions.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import threading

@@ -3,8 +3,6 @@
 Pass `logged=True` only for a client that is polled regularly: librdkafka queues its log lines until the next poll.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -7,8 +7,6 @@ A confirmed clock is then adjusted to the brokers'. Nodes order a client's CONNE
 must agree more closely than the tolerance (`coordinator.sessions.late_events`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import median_low
 

@@ -4,8 +4,6 @@ Between comparisons the time advances with the uptime, so a step of the machine'
 confirmed it. Only the first comparison makes anybody wait (I17).
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

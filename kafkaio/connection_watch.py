@@ -4,8 +4,6 @@ A broker that has fenced itself, as after a pause, answers with metadata that li
 all its connections, and sometimes never bootstraps again (librdkafka#5301). It reports no error.
 """
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import Future
 

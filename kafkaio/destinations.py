@@ -1,7 +1,5 @@
 """Tracks which per-node and per-client topics are writable, so that transactions can avoid the others (I11)."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterable

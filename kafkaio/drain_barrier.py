@@ -19,8 +19,6 @@ and downlinks are introduced a few at a time, first to one task and then to the 
 For the same reason a proof goes in rounds, each of a bounded size at any number of edges and partitions (I28).
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import time
@@ -147,7 +145,7 @@ class DrainBarrier:
             if late := self._targets_in_use() - targets:
                 self._introduce(late, generation, seconds)
                 self._prove(late, generation, seconds)
-        except (KafkaException, _MarkerTimeoutError):
+        except KafkaException, _MarkerTimeoutError:
             return None
         self.later_markers -= earlier_markers
         return offsets
@@ -168,7 +166,7 @@ class DrainBarrier:
         """Whether the messages so far reach all targets other than downlinks in time; False after a Kafka error."""
         try:
             self._prove(set(itertools.filterfalse(self._is_node, self._targets_in_use())), None, seconds)
-        except (KafkaException, _MarkerTimeoutError):
+        except KafkaException, _MarkerTimeoutError:
             return False
         return True
 

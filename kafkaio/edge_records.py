@@ -1,7 +1,5 @@
 """Reads the edges' records in `tbmq.sys.edges`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import NamedTuple

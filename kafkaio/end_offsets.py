@@ -1,7 +1,5 @@
 """Current high watermarks for callers in the event loop. One request serves all who wait."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Mapping

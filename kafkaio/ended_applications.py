@@ -1,7 +1,5 @@
 """Follows `tbmq.sys.app.removed`: the Kafka topics of ended APPLICATIONs, which their owners are going to delete."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 

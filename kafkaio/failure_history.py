@@ -1,7 +1,5 @@
 """The failures of a router or a sink. Each process continues from its predecessor's last status report."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Mapping

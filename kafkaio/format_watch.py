@@ -1,7 +1,5 @@
 """Tells a running component when its cluster begins to write a newer format (`contracts.record_format`)."""
 
-from __future__ import annotations
-
 import logging
 import threading
 

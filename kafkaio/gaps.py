@@ -1,7 +1,5 @@
 """Records that retention has deleted before a reader got to them (I23). A consumer skips them silently."""
 
-from __future__ import annotations
-
 import logging
 
 from kafkaio.offsets import Offsets

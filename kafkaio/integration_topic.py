@@ -1,7 +1,5 @@
 """A Kafka topic that an integration reads or writes, on any cluster. It is never created here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Offsets alone are not enough: transaction markers can keep a partition's end ahead of its last record indefinitely.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from kafkaio.offsets import Offsets

@@ -1,12 +1,9 @@
 """Queries for ids, settings and replica state that survive the loss of a broker."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import TypeVar
 
 from confluent_kafka import TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource, DescribeClusterResult  # type: ignore[attr-defined]
@@ -16,7 +13,6 @@ from sluicemq.kafka.connection import Kafka
 
 log = logging.getLogger(__name__)
 
-_Result = TypeVar("_Result")
 
 NO_TOPIC_ID = "A" * 22
 """Zero, which a broker without topic ids reports."""
@@ -90,7 +86,7 @@ class Metadata:
         )
         return cluster
 
-    def _retry(self, query: Callable[[AdminClient, float], _Result]) -> _Result:
+    def _retry[Result](self, query: Callable[[AdminClient, float], Result]) -> Result:
         clients = self._clients
         return clients.retry(lambda seconds: query(clients.admin, seconds), clients.round_trip.patience(0))
 

@@ -1,7 +1,5 @@
 """Makes a client refresh its metadata. confluent-kafka has no call for that but a lookup that times out."""
 
-from __future__ import annotations
-
 import ctypes
 import sys
 

@@ -4,8 +4,6 @@ An unanswered request stays in flight. Meanwhile the query looks up the leaders,
 changed: a frozen broker is silent while the others name its successor.
 """
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Callable, Collection

@@ -1,7 +1,5 @@
 """Offset and partition queries that follow leader changes, on the process's shared client."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Collection, Iterable

@@ -1,7 +1,5 @@
 """A cluster's ordering rules, for callers that need nothing else of `SettingsLog`. The errors are the same."""
 
-from __future__ import annotations
-
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
 from kafkaio.settings_log import SettingsLog

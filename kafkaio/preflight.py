@@ -3,8 +3,6 @@
 Kafka clients retry a failed handshake or login forever, so without this check a wrong password looks like a timeout.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Collection

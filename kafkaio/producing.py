@@ -1,7 +1,5 @@
 """Producing from a thread that may block. The event loop uses `kafkaio.appender` instead."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 

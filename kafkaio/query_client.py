@@ -4,8 +4,6 @@ It asks for offsets only once it has looked up every leader. Otherwise librdkafk
 and frees that operation twice if an answer arrives during the call.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from concurrent.futures import Future

@@ -1,7 +1,5 @@
 """Bounded reads of one partition. A read is complete or raises; it never ends early in silence."""
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left
 from collections.abc import Callable, Generator, Iterable
@@ -44,9 +42,7 @@ class RangeReader:
         self._timeout = self._clients.round_trip.patience(0) if timeout is None else timeout
         self._is_cancelled = is_cancelled
 
-    def batches(
-        self, topic: str, partition: int, start: int, end: int
-    ) -> Generator[list[Message], None, None]:
+    def batches(self, topic: str, partition: int, start: int, end: int) -> Generator[list[Message]]:
         """The records of a range, in non-empty lists."""
         if start >= end:
             return
@@ -55,7 +51,7 @@ class RangeReader:
             request_leaders(consumer, topic)
             yield from self._poll_range(consumer, topic, partition, start, end)
 
-    def records(self, topic: str, partition: int, start: int, end: int) -> Generator[Message, None, None]:
+    def records(self, topic: str, partition: int, start: int, end: int) -> Generator[Message]:
         """The records of a range, one by one."""
         with closing(self.batches(topic, partition, start, end)) as batches:
             for records in batches:
@@ -87,7 +83,7 @@ class RangeReader:
 
     def _poll_range(
         self, consumer: Consumer, topic: str, partition: int, position: int, end: int
-    ) -> Generator[list[Message], None, None]:
+    ) -> Generator[list[Message]]:
         progressed_at = time.monotonic()
         skipped_to = position
         cause = "Kafka does not answer"

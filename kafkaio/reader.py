@@ -1,7 +1,5 @@
 """Continuous reading of manually assigned partitions, in a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

@@ -1,7 +1,5 @@
 """Groups persistent DEVICEs into the keys of list records (`contracts.persisted_record`). No I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass

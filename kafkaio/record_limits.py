@@ -1,7 +1,5 @@
 """Looks up how large a record each Kafka topic accepts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from contracts.kafka_topics import KafkaTopics

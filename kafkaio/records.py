@@ -1,7 +1,5 @@
 """Typed accessors for a consumed record; confluent-kafka's own types allow values that never occur."""
 
-from __future__ import annotations
-
 from confluent_kafka import Message
 
 from contracts.record_sizes import record_bytes

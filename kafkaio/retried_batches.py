@@ -1,21 +1,16 @@
 """Processes waiting items in batches, and retries a batch that fails."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
-from typing import Generic, TypeVar
 
 from sluicemq.kafka.timeouts import Backoff
 from telemetry.background import watched
 
 log = logging.getLogger(__name__)
 
-Item = TypeVar("Item")
 
-
-class RetriedBatches(Generic[Item]):
+class RetriedBatches[Item]:
     """Items that arrive during a batch join the next one."""
 
     def __init__(

@@ -1,7 +1,5 @@
 """The topics that a coordinator or an edge creates at startup."""
 
-from __future__ import annotations
-
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.topics import TopicRejectedError, create_topics, partition_counts, topics_command
 from sluicemq.kafka.connection import Kafka

@@ -1,7 +1,5 @@
 """What the data of a cluster says about a setting that it has not recorded, as after an upgrade."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads and writes what a cluster records about itself in `tbmq.sys.state`: its ordering rules and its settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 

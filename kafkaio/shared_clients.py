@@ -1,7 +1,5 @@
 """The Kafka clients that all components of a process share. Each connects on first use (I17)."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import threading
@@ -10,7 +8,6 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import lru_cache
-from typing import TypeVar
 from weakref import WeakSet
 
 from confluent_kafka import Consumer, KafkaError, KafkaException
@@ -20,8 +17,6 @@ from kafkaio.clients import READER_SETTINGS, new_admin, new_consumer
 from kafkaio.query_client import QueryClient, Topics
 from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
 from sluicemq.kafka.timeouts import Backoff, round_trip
-
-_Result = TypeVar("_Result")
 
 DENIED = (
     KafkaError.TOPIC_AUTHORIZATION_FAILED,
@@ -90,7 +85,7 @@ class SharedClients:
                 ).start()
         return lookup
 
-    def retry(self, request: Callable[[float], _Result], seconds: float) -> _Result:
+    def retry[Result](self, request: Callable[[float], Result], seconds: float) -> Result:
         """Call `request` with its time limit until it succeeds, for `seconds` and the round trips of connecting.
 
         Raises:

@@ -1,7 +1,5 @@
 """Reads the topics of several components over one consumer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Mapping

@@ -4,8 +4,6 @@ Their main threads can block for a minute. Nothing but the status depends on the
 Kafka is unavailable, and readers then see an unresponsive component.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """A reader of one whole topic that tracks its positions, so that callers can wait for an offset."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping

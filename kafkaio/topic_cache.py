@@ -1,7 +1,5 @@
 """A coordinator's one copy of the cluster's metadata, refreshed in the background so that no batch waits for it."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

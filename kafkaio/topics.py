@@ -1,14 +1,11 @@
 """Creates topics and looks them up. Every component creates topics here, so all get the same replication."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
@@ -38,7 +35,6 @@ log = logging.getLogger(__name__)
 
 _MOST_CHANGES = 5_000
 
-T = TypeVar("T")
 
 _TOPIC_APPEARS = 3.0  # seconds until every broker knows a new topic
 _PAUSE = 0.1
@@ -163,7 +159,7 @@ def create_topics(
         requests.create(some, replication)
 
 
-def in_requests(items: Iterable[T], changes_of: Callable[[T], int] = lambda _item: 1) -> Iterator[list[T]]:
+def in_requests[T](items: Iterable[T], changes_of: Callable[[T], int] = lambda _item: 1) -> Iterator[list[T]]:
     """Divide the items of an administrative request, because Kafka's controller refuses over 10,000 changes in one."""
     request: list[T] = []
     changes = 0
@@ -284,7 +280,7 @@ class _Requests:
     def _metadata(self, topic: str | None) -> dict[str, TopicMetadata]:
         return self._retry(partial(self._clients.topics, topic))
 
-    def _retry(self, request: Callable[[float], T]) -> T:
+    def _retry[T](self, request: Callable[[float], T]) -> T:
         try:
             return self._clients.retry(request, self._seconds)
         except KafkaException as error:

@@ -1,7 +1,5 @@
 """Kafka transactions as context managers. Every call is bounded in time."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

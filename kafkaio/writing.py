@@ -1,7 +1,5 @@
 """Writes records and waits for them, from a thread that may block. The event loop uses `kafkaio.appender` instead."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """What the router needs from Kafka before it can start a query."""
 
-from __future__ import annotations
-
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from kafkaio.preflight import check_access

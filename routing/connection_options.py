@@ -4,8 +4,6 @@ Options appear in plans, so they hold only the path of the client properties. Sp
 host and pickles it, with the loaded connection, to the executors, which therefore need no file.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Collection, Mapping
 

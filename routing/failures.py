@@ -1,7 +1,5 @@
 """Classifies the failure of a query. Spark reports a task's exception as text only."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ Run it with spark-submit, or as `python -m routing.job`; spark-defaults.conf has
 target topic stops it. One router is active and any others stand by; SIGTERM hands over and exits.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import logging

@@ -5,8 +5,6 @@ a lambda is left out of that code, and yields one row at a time. So every operat
 lambda (I24): the generators of rules and of candidates, and the join.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The router's Kafka source and sink."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession

@@ -4,8 +4,6 @@ They travel through Kafka, because a real-time task tells the driver nothing bef
 writes them, so a query may name the topic only after `prepare` has found it usable.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

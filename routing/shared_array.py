@@ -1,7 +1,5 @@
 """Numbers that the driver and its running tasks both see. Only in local mode, where they share a JVM."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Drops records that their Kafka topic would reject, since one of them would fail the query forever (I11)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 

@@ -7,8 +7,6 @@ tasks in the driver's JVM share that array, so the router uses it in local mode 
 The array only ever holds proven offsets, so any value that a task sees is safe (generations.py).
 """
 
-from __future__ import annotations
-
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 

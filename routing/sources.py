@@ -3,8 +3,6 @@
 Executors need the package too: install it there, or ship it with `--py-files`.
 """
 
-from __future__ import annotations
-
 from weakref import WeakSet
 
 from pyspark.sql import SparkSession

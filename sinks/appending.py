@@ -3,8 +3,6 @@
 Rows arrive in offset order. Each chunk is committed with its end offset, so a retry skips rows already stored.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import operator

@@ -1,7 +1,5 @@
 """The driver's side of a batch: runs it on Spark's workers, and retries until all of it is stored."""
 
-from __future__ import annotations
-
 import logging
 import re
 import threading
@@ -59,7 +57,7 @@ class BatchWriter:
     stopping: threading.Event
     failure: SinkError | None = None
     """The error that ended the query; Spark propagates exceptions only as text."""
-    drain: Callable[[], Generator[Work, None, None]] | None = None
+    drain: Callable[[], Generator[Work]] | None = None
     """For a batch that a full store has rejected: frees memory before each further attempt, and yields its work."""
     run: Callable[[DataFrame, Work], list[dict[str, Any]]] = run_on_workers
 

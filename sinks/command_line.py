@@ -1,7 +1,5 @@
 """Command-line options shared by all sinks."""
 
-from __future__ import annotations
-
 import argparse
 
 from contracts.kafka_topics import KafkaTopics

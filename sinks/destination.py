@@ -1,7 +1,5 @@
 """The supervisor's interface to a sink's destination: a session store, database or archive."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Mapping
 from typing import Protocol

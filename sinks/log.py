@@ -1,7 +1,5 @@
 """A sink's Kafka source: end offsets, and a stream from given positions."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The time by which a sink deletes old data: its own clock, as far as Kafka's timestamps confirm it."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

@@ -1,17 +1,14 @@
 """Sink metrics and health checks."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import asdict
-from typing import Any
+from typing import Any, override
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
-from typing_extensions import override
 
 from kafkaio import KafkaException
 from kafkaio.log_lag import LogLag

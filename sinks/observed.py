@@ -1,7 +1,5 @@
 """Serves the sinks' metrics and health over HTTP from the driver."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

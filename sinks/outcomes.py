@@ -1,7 +1,5 @@
 """The result of writing one Kafka partition of a batch, which a worker returns to the driver as an Arrow row."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, fields
 from enum import StrEnum

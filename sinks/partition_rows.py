@@ -1,7 +1,5 @@
 """Reads the Arrow batches that Spark passes to Python workers."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Tracks a sink's progress and logs a periodic summary."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

@@ -1,12 +1,9 @@
 """Retries an operation while the store is unavailable."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from sinks.errors import SinkStoppedError
 from stores import StoreUnavailableError
@@ -17,10 +14,9 @@ LOG_INTERVAL_SECONDS = 10.0
 """Interval between warnings during an outage."""
 
 _log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 
-def retry_until_available(
+def retry_until_available[T](
     attempt: Callable[[], T], stopping: threading.Event, failed: Callable[[str], None] = lambda _: None
 ) -> T:
     """Retry until the store responds; `failed` receives the reason of each failed attempt.

@@ -3,18 +3,16 @@
 They differ only in their topic, columns and `RowFormat`.
 """
 
-from __future__ import annotations
-
 import functools
 import logging
 import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import override
 
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
-from typing_extensions import override
 
 from configuration.arguments import parse_configured
 from contracts.kafka_topics import KafkaTopics

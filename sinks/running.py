@@ -1,7 +1,5 @@
 """Runs one or more sinks as a process: Spark session, signal handling and exit status."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import signal

@@ -5,8 +5,6 @@ Run it with spark-submit or `python -m sinks.several`; it needs the settings in 
 the others continue; the process exits when all have failed. Each sink's own job has more options.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -3,8 +3,6 @@
 It starts before Spark does, so a sink that crashes at startup is reported too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keeps the session sink to the cluster's store, and gives that store its id back after it was emptied."""
 
-from __future__ import annotations
-
 import logging
 
 from contracts.kafka_topics import KafkaTopics

@@ -12,8 +12,6 @@ stalled batch           → restart
 any other failure       → restart, up to `MAX_FAILURES` times
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import tempfile

@@ -1,7 +1,5 @@
 """Selects the records of `tbmq.msg.all` that a sink's `--topic-filter` names."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Sequence
 from functools import reduce

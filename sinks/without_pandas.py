@@ -1,7 +1,5 @@
 """Keeps pandas out of a process that runs only sinks. Arrow loads it if it can, to recognize its types: 25 MiB."""
 
-from __future__ import annotations
-
 import sys
 
 

@@ -4,8 +4,6 @@ A body is named by its digest, so a replay, a retained copy or a restore finds t
 users, because a failed write would leave that count wrong. Instead, `Store.sweep` deletes those that have none.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Client ids as SQL keys. MQTT allows 65,535 bytes; an entry of a PostgreSQL B-tree holds 2,704."""
 
-from __future__ import annotations
-
 import hashlib
 
 from sqlalchemy import Dialect, Text, TypeDecorator

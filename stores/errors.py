@@ -7,8 +7,6 @@ StoreError
 └── StalePositionError                  another writer has moved the partition's position
 """
 
-from __future__ import annotations
-
 
 class StoreError(Exception):
     """Base class of store errors; the message is one sentence."""

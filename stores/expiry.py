@@ -4,8 +4,6 @@ A store deletes an expired message only when its queue is over the limit. It doe
 must be sent again even if they have expired [MQTT-4.4.0-1].
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Kafka offsets kept in SQL, committed in the same transaction as the rows they cover."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from importlib.resources.abc import Traversable

@@ -1,7 +1,5 @@
 """MySQL and MariaDB, through PyMySQL."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Opens a store by URL. Backends are imported lazily, so using Redis does not load SQLAlchemy."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from urllib.parse import urlsplit, urlunsplit

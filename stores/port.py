@@ -3,8 +3,6 @@
 All methods block, are thread-safe and may raise StoreUnavailableError.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

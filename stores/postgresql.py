@@ -4,18 +4,14 @@ Behind a pooler such as PgBouncer, each transaction may run in another session, 
 may outlive a transaction there: no setting, lock, cursor or prepared statement.
 """
 
-from __future__ import annotations
-
 import time
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 from psycopg._preparing import Prepare
 from psycopg.abc import PQGen
 from sqlalchemy import Connection, Engine, create_engine, event
 from sqlalchemy.engine import URL
-
-T = TypeVar("T")
 
 _NETWORK_DEFAULTS = {
     "connect_timeout": 5,
@@ -40,11 +36,11 @@ class TimedConnection(psycopg.Connection[Any]):
     socket_timeout: float
     """Seconds without any traffic after which an operation fails."""
 
-    def wait(self, gen: PQGen[T], *args: Any, **options: Any) -> T:
+    def wait[T](self, gen: PQGen[T], *args: Any, **options: Any) -> T:
         """Run an operation; all of psycopg's I/O on an open connection passes through here."""
         return super().wait(self._timed(gen), *args, **options)
 
-    def _timed(self, operation: PQGen[T]) -> PQGen[T]:
+    def _timed[T](self, operation: PQGen[T]) -> PQGen[T]:
         active_at = time.monotonic()
         try:
             wanted = next(operation)

@@ -5,8 +5,6 @@ the oldest. All keys of a Kafka partition share a hash tag, so one script can wr
 Keys: docs/development/persistence-format.md.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time
@@ -16,11 +14,10 @@ from contextlib import contextmanager
 from importlib.resources import files
 from itertools import islice
 from threading import Lock
-from typing import Any
+from typing import Any, override
 
 import redis
 from redis.cluster import RedisCluster
-from typing_extensions import override
 
 from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, split_repeats

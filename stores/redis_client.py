@@ -1,7 +1,6 @@
 """Connects to Redis or Valkey by URL: standalone, Sentinel or Cluster."""
 
-from __future__ import annotations
-
+import ssl
 from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
@@ -19,6 +18,8 @@ FAILURES = (redis.RedisError, RedisClusterException, OSError)
 
 _PORT, _SENTINEL_PORT = 6379, 26379
 _TLS_OPTIONS = ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile", "ssl_check_hostname")
+_TLS_SETTINGS: dict[str, Any] = {"ssl_exclude_verify_flags": [ssl.VERIFY_X509_STRICT]}
+"""As in `configuration.tls`."""
 _SENTINEL_OPTIONS = ("sentinel_username", "sentinel_password")
 _SENTINEL_TIMEOUTS = {"socket_timeout": 2, "socket_connect_timeout": 2}
 """Seconds. A sentinel answers from memory, and the next one can answer instead."""
@@ -96,7 +97,8 @@ def _settings(
 
 
 def _single(url: str) -> redis.Redis | RedisCluster:
-    return redis.Redis.from_url(url, **_settings())
+    tls = _TLS_SETTINGS if url.lower().startswith("rediss") else {}
+    return redis.Redis.from_url(url, **_settings(), **tls)
 
 
 def _master(url: str) -> redis.Redis | RedisCluster:
@@ -149,6 +151,6 @@ def _split_url(
             raise StoreUrlError("invalid ssl_check_hostname in the store URL: use true or false")
         options["ssl_check_hostname"] = is_checked == "true"
     if parts.scheme.startswith("rediss"):
-        options["ssl"] = True
+        options |= {"ssl": True, **_TLS_SETTINGS}
     login = {"username": unquote(user) or None, "password": unquote(password) or None}
     return hosts, parts.path.strip("/"), login, options

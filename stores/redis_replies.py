@@ -1,7 +1,5 @@
 """Decodes what the Redis store reads: positions, overflows, and the replies of read_queues.lua."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Mapping
 from typing import Any

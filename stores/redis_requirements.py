@@ -4,8 +4,6 @@ It tries each command on a key that does not exist. Managed services disable ACL
 not report their real version, so asking them would not do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

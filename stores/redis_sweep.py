@@ -1,7 +1,5 @@
 """Deletes the Redis store's unused bodies (`stores.bodies`), in steps that block the server for milliseconds."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from importlib.resources import files

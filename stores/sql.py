@@ -4,14 +4,12 @@ Each batch first locks its partition's row in `persisted_position`, which serial
 Schema: docs/development/persistence-format.md.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from threading import Lock
-from typing import Any
+from typing import Any, override
 
 from sqlalchemy import (
     Connection,
@@ -29,7 +27,6 @@ from sqlalchemy import (
     update,
 )
 from sqlalchemy.dialects import postgresql, sqlite
-from typing_extensions import override
 
 from contracts.overflow import Overflow
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats

@@ -1,7 +1,5 @@
 """Counts the messages of several clients. A statement that deletes for all of them reports only their sum."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """SQLite, PostgreSQL and MySQL engines: connection setup, migrations and transaction isolation."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import tempfile

@@ -4,8 +4,6 @@ Each client has its own statements, which take the primary key even with stale s
 statement can make PostgreSQL scan the whole table (measured: 49 s for one batch).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Reads the SQL store's queues within a number of bytes: first the sizes, then the messages that fit (I24)."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Sequence
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Deletes the SQL store's unused bodies (`stores.bodies`), in steps whose cost does not depend on the store's size."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from sqlalchemy import ColumnElement, Connection, Engine, delete, select

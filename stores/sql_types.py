@@ -1,7 +1,5 @@
 """Column types that behave alike on SQLite, PostgreSQL, MySQL and MariaDB."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sqlalchemy import Dialect, LargeBinary, Text, TypeDecorator

@@ -4,8 +4,6 @@ It is stored as the position of a partition that Kafka does not have. So it need
 several concurrent writers succeeds, and it is replicated, backed up and lost together with the messages.
 """
 
-from __future__ import annotations
-
 import secrets
 from contextlib import suppress
 

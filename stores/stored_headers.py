@@ -3,8 +3,6 @@
 Values are decoded as ISO 8859-1, so ASCII stays readable and arbitrary bytes round-trip.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

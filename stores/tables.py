@@ -1,7 +1,5 @@
 """The current SQL schema of the session store (docs/development/persistence-format.md); changes need a migration."""
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Column, Index, Integer, LargeBinary, MetaData, Table, Text, text
 
 from stores.client_keys import ClientKey

@@ -1,7 +1,5 @@
 """Parsing and formatting of HOST:PORT addresses."""
 
-from __future__ import annotations
-
 Address = tuple[str, int]
 """Host and port."""
 

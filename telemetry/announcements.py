@@ -1,7 +1,5 @@
 """Machine-readable lines on standard output, for the operator or supervisor that started the process."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Mapping

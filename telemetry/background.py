@@ -11,15 +11,13 @@ import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn
 
 if TYPE_CHECKING:
     import asyncio
     from concurrent.futures import Future
 
 log = logging.getLogger(__name__)
-
-_Work = TypeVar("_Work", bound="asyncio.Future[Any] | Future[Any]")
 
 
 @contextmanager
@@ -38,7 +36,7 @@ def exiting_on_failure(process: str) -> Iterator[None]:
         threading.excepthook = previous
 
 
-def watched(work: _Work) -> _Work:
+def watched[Work: "asyncio.Future[Any] | Future[Any]"](work: Work) -> Work:
     """Treat an exception of this task or future as that of a thread. Cancelling it is no failure."""
     work.add_done_callback(_report)
     return work

@@ -1,7 +1,5 @@
 """A node's counters. The field names are public: they appear in `$SYS` topics, status records and history."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields

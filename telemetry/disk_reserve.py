@@ -1,7 +1,5 @@
 """The free space that a single machine keeps on Kafka's disk. On a full one, Kafka exits and deletes nothing."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the clients and share groups with the most drops, in constant memory."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable
 from dataclasses import dataclass

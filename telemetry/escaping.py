@@ -1,7 +1,5 @@
 """Escaping of untrusted text (client ids, topics, names) for terminals and logs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 

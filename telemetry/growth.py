@@ -1,7 +1,5 @@
 """The rate at which a total grows, for status reports."""
 
-from __future__ import annotations
-
 import time
 
 _SHORTEST = 4.0  # seconds; a report is also written after each change, and must not hide a burst

@@ -3,8 +3,6 @@
 Checks run only on demand and must return immediately. Wrap one that may block in `CachedCheck`.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """What the worker and the Spark job report of each integration: a state record, metrics and a health check."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The SIGTERM that a Spark job's JVM receives."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator

@@ -1,13 +1,10 @@
 """Metrics of the last batch of Spark streaming queries, read at scrape time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, override
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
-from typing_extensions import override
 
 
 class LastBatchCollector(Collector):

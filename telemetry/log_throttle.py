@@ -1,7 +1,5 @@
 """Keeps a recurring problem from flooding the log."""
 
-from __future__ import annotations
-
 import math
 
 

@@ -5,8 +5,6 @@ such as `client` or `message_id` (`<partition>:<offset>` in `tbmq.msg.all`). Nev
 Both formats escape control characters, so callers may log client ids and topics as they are.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -1,7 +1,5 @@
 """The filters and publishes that a node has refused, for each client's page and for the log."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import OrderedDict

@@ -1,7 +1,5 @@
 """The metrics that every process exports."""
 
-from __future__ import annotations
-
 from prometheus_client import (
     CollectorRegistry,
     Info,

@@ -4,8 +4,6 @@ It runs the standard library's WSGI server in its own thread, so that it respond
 has no authentication; the operator chooses the listen address.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

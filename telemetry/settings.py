@@ -1,7 +1,5 @@
 """The metrics and logging flags that every component has."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """How the router and the sinks tell why Spark cannot work. `spark` is a session with a JVM."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -11,8 +11,6 @@ A gateway that is only cut off from Kafka reads the disconnect requests when it 
 therefore treats an outage of nearly their retention as a freeze.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Shared fixtures: one Kafka broker for the whole run, and unique names."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 import os

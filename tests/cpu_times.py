@@ -4,8 +4,6 @@ A test is charged for its process, and for the children that end during it. A sh
 the test after which it stops.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections import Counter

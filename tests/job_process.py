@@ -1,7 +1,5 @@
 """A Spark job as a real process, to be killed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Waits for newly created Kafka topics to become usable."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 

@@ -1,7 +1,5 @@
 """A cluster's Kafka topics under a prefix of the test's own, and gateways on it in the test's own event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

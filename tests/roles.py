@@ -6,8 +6,6 @@ next, and `make test-long` runs the opposite one of a test that is `only_real`. 
 placements of such a test instead. `--all-roles` runs every test in every placement.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.venues import runs_simulated

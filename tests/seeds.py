@@ -1,7 +1,5 @@
 """The scale of seeded tests: `make test` runs a tenth of the seeds and examples, and CI runs them all."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -4,8 +4,6 @@ Tests that share an expensive fixture form a group, which runs in one worker so 
 file is a group by itself.
 """
 
-from __future__ import annotations
-
 from xdist.scheduler import LoadScopeScheduling
 
 from tests.suites import SUITES, suite_of

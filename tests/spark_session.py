@@ -1,7 +1,5 @@
 """The one Spark session that all tests of a run share, with the settings of spark-defaults.conf."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A stack whose data nobody reads after the test."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """A test's mark names its suite, and `--suite` selects suites. A test without such a mark is in the quick one."""
 
-from __future__ import annotations
-
 import re
 
 QUICK = "quick"

@@ -11,8 +11,6 @@ The mark of its suite applies only to the real stack: CI runs every simulated ca
 `--all-roles`, all cases run on a real stack.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

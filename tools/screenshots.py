@@ -3,8 +3,6 @@
 python -m tools.screenshots docs/console
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import math

@@ -1,7 +1,5 @@
 """The FastAPI application. Its schema is at `/api/v1/openapi.json` and its reference at `/api/v1/docs`."""
 
-from __future__ import annotations
-
 from importlib.metadata import version
 
 from fastapi import APIRouter, Depends, FastAPI, Response

@@ -1,7 +1,5 @@
 """Rate limits for failed logins."""
 
-from __future__ import annotations
-
 import math
 import time
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Gives the changes that a request makes (`identity.changes`) their user, address and route."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Mapping
 

@@ -1,7 +1,5 @@
 """Request authentication: session cookie, bearer token or single sign-on, CSRF check and roles."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import logging

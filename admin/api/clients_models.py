@@ -1,7 +1,5 @@
 """API models for sessions and subscriptions."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Annotated, Literal
 

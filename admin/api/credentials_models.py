@@ -1,7 +1,5 @@
 """API models for credentials. Responses never contain secrets."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, SecretStr, StrictInt

@@ -1,7 +1,5 @@
 """Route dependencies on optional configuration."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import Depends

@@ -1,7 +1,5 @@
 """A human-readable summary of a session."""
 
-from __future__ import annotations
-
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.formatting import ago, counted, duration, timestamp
 from contracts.session_event import NEVER

@@ -1,7 +1,5 @@
 """API models for messages, with payloads as text, JSON or Base64."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from typing import Annotated, Any

@@ -1,10 +1,9 @@
 """API metrics: request counts, request durations and rejected logins."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from http import HTTPStatus
+from typing import override
 
 from fastapi import FastAPI
 from fastapi.routing import iter_route_contexts
@@ -13,7 +12,6 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
-from typing_extensions import override
 
 from admin.cluster.integrations import running_workers
 from admin.cluster.states import ALIVE, STOPPED, StateView

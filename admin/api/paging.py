@@ -1,17 +1,13 @@
 """Search and pagination of lists."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Annotated, Generic, TypeVar
+from typing import Annotated
 
 from fastapi import Depends, Query
 from pydantic import BaseModel
 
 from identity.mount_points import typed_mount_point
 from sluicemq.formats.mount_points import MountPoint
-
-T = TypeVar("T")
 
 Search = Annotated[str, Query(description="Case-insensitive substring to search for.", max_length=1000)]
 SearchOrPattern = Annotated[
@@ -34,7 +30,7 @@ def _tenant(
 Tenant = Annotated[MountPoint | None, Depends(_tenant)]
 
 
-class Page(BaseModel, Generic[T]):
+class Page[T](BaseModel):
     """One page of a list."""
 
     total: int
@@ -42,6 +38,6 @@ class Page(BaseModel, Generic[T]):
     items: list[T]
 
 
-def page(found: Sequence[T], offset: int, limit: int) -> Page[T]:
+def page[T](found: Sequence[T], offset: int, limit: int) -> Page[T]:
     """Return one page of `found`."""
     return Page(total=len(found), items=list(found[offset : offset + limit]))

@@ -4,8 +4,6 @@ ASGI servers decode the path before routing, so an encoded slash would act as a 
 resource. `KeepEncodedSlashes` leaves each segment encoded, and a `PathName` parameter decodes it.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 from urllib.parse import quote, unquote
 

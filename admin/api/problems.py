@@ -1,7 +1,5 @@
 """API errors as problem documents (RFC 9457)."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from json import JSONDecodeError
 from typing import Any

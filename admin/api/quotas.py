@@ -3,8 +3,6 @@
 Their reports are seconds old. A retained message that passes here still meets the quota in its coordinator.
 """
 
-from __future__ import annotations
-
 from admin.clients.administered import AdministeredClients
 from admin.clients.errors import ConflictError
 from admin.clients.publishing import due_in

@@ -3,8 +3,6 @@
 Existing scripts may send unknown fields, so those are reported and not rejected. A wish for a dry run is rejected.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from http import HTTPStatus
@@ -91,7 +89,7 @@ async def _json_object(request: Request) -> dict[str, Any]:
         raise _rejected(
             "the body is not valid UTF-8: remove the unpaired surrogate, such as \\ud800"
         ) from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     _check_depth(body)
     return body if isinstance(body, dict) else {}

@@ -1,7 +1,5 @@
 """The HTTP server's configuration, with the limits that apply before the application sees a request."""
 
-from __future__ import annotations
-
 import uvicorn
 from starlette.types import ASGIApp
 

@@ -1,7 +1,5 @@
 """The services that the API's routes share."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from admin.api.attempts import LoginAttempts

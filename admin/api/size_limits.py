@@ -4,8 +4,6 @@ FastAPI reads and parses a body before a route authenticates its caller, so the 
 Starlette's own body limit is the same for every caller and answers without naming it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Waits until the acknowledged messages have left the uplinks and `tbmq.msg.all`, which a backup does not save."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing, suppress
 

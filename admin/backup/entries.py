@@ -1,7 +1,5 @@
 """The lines of a backup's files. Class and field names are the format: add fields with defaults, rename nothing."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

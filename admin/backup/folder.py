@@ -1,7 +1,5 @@
 """A backup's folder: gzipped JSON lines, and a manifest that is written last and has their checksums."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import os
@@ -10,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from io import BufferedWriter
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 import msgspec
 
@@ -29,7 +27,6 @@ IDENTITY, DELAYED, INBOX, GROUPS, SESSIONS, RETAINED = PARTS = (
 )
 _MANIFEST = "manifest.json"
 _PROGRESS_SECONDS = 2.0
-_T = TypeVar("_T")
 
 Notify = Callable[[str], None]
 
@@ -169,7 +166,7 @@ class Reader:
             if hashlib.sha256(checked.manifest).hexdigest() != checked.sha256:
                 raise self._damaged(_MANIFEST)
             return msgspec.json.decode(checked.manifest, type=Manifest)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             raise self._damaged(_MANIFEST) from None
 
     def _damaged(self, name: str) -> AdminError:
@@ -201,7 +198,7 @@ def _file_errors(path: Path | None = None) -> Iterator[None]:
         raise AdminError(f"Cannot use {error.filename or path or 'the backup'}: {error.strerror}.") from error
 
 
-def _with_progress(entries: Iterable[_T], what: str, total: int | None, notify: Notify) -> Iterator[_T]:
+def _with_progress[T](entries: Iterable[T], what: str, total: int | None, notify: Notify) -> Iterator[T]:
     due = time.monotonic() + _PROGRESS_SECONDS
     for count, entry in enumerate(entries, 1):
         yield entry

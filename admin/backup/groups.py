@@ -5,8 +5,6 @@ new place before it removes the message from the old one, or in the same transac
 can show a removal, and only then takes the logs' ends, up to which it reads additions alone.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

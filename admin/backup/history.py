@@ -4,8 +4,6 @@ A gateway undoes a change for the messages whose `routes-version` is lower than 
 changes up to 0, and gives a message from before the last n of them the version -n. No new message has such a version.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

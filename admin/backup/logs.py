@@ -1,7 +1,5 @@
 """Bounded reads of a cluster's Kafka topics, and the records that are copied as they are."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 

@@ -1,7 +1,5 @@
 """The queues of `tbmq.msg.persisted`: the store's messages, and the rest of the log in a scratch database."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Reads the queues of DEVICEs, APPLICATIONs and share groups, without duplicates and finished messages."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from itertools import islice

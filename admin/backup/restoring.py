@@ -4,8 +4,6 @@ A repeated attempt replaces what the earlier one wrote: keys are compacted, queu
 that have neither are truncated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path

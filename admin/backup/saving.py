@@ -1,7 +1,5 @@
 """Writes a backup of a cluster, beside its traffic or with its gateways stopped."""
 
-from __future__ import annotations
-
 import sqlite3
 import uuid
 from contextlib import ExitStack, closing

@@ -1,7 +1,5 @@
 """Reads the persistent sessions, and applies the events that their owners have not."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Checks that a cluster is empty, creates its topics, and keeps nodes from starting until a restore is complete."""
 
-from __future__ import annotations
-
 from itertools import starmap
 
 from admin.backup.folder import Manifest, Notify

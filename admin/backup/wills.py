@@ -1,7 +1,5 @@
 """Keeps the delayed wills that are published during a backup: too late for its queues, and gone from its sessions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace

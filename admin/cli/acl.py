@@ -1,7 +1,5 @@
 """`sluicemq acl`: the publish and subscribe rules of credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Annotated
 

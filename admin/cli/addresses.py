@@ -1,7 +1,5 @@
 """HOST:PORT as an option's value."""
 
-from __future__ import annotations
-
 from admin.errors import UsageError
 from telemetry.addresses import parse_listen
 

@@ -104,6 +104,6 @@ def _recorder(url: str, action: str, cluster: Mapping[str, object], stack: ExitS
 def _user() -> str:
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # a container's user may have no name
+    except KeyError, OSError:  # a container's user may have no name
         user = f"uid {os.getuid()}"
     return f"{invoker} as {user}" if (invoker := os.environ.get("SUDO_USER")) else user

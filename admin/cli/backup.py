@@ -1,7 +1,5 @@
 """`sluicemq backup` and `sluicemq restore`."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress

@@ -1,7 +1,5 @@
 """`sluicemq blocked`: clients that are rejected regardless of their credentials."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import asdict
 from typing import Annotated

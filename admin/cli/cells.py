@@ -1,7 +1,5 @@
 """Table cells for untrusted text such as client ids, user names and patterns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
@@ -22,7 +20,7 @@ def point_in_time(ms: int | None) -> Text:
         return Text("")
     try:
         return Text(datetime.fromtimestamp(ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%SZ"))
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         return Text(f"{ms} ms")
 
 

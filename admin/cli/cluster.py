@@ -1,7 +1,5 @@
 """`sluicemq cluster`: the settings on which all nodes must agree."""
 
-from __future__ import annotations
-
 import json
 import sys
 from contextlib import closing

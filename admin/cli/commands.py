@@ -1,7 +1,5 @@
 """The table of subcommands. Each is imported when it is used: all together would add 20 MiB to an edge."""
 
-from __future__ import annotations
-
 from collections import UserDict
 from functools import cache
 from importlib import import_module

@@ -1,7 +1,5 @@
 """`sluicemq config show`: the effective settings and where each comes from."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass

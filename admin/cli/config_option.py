@@ -1,7 +1,5 @@
 """Gives every command `--config`, and its flags their defaults from the environment and that file."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Collection

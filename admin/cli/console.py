@@ -4,8 +4,6 @@ Strings, table cells included, are printed literally, with control characters es
 is: build it with `cells.plain` if it holds untrusted text.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`sluicemq coordinator`: the cluster's services, without MQTT listeners."""
 
-from __future__ import annotations
-
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix
 from admin.cli.node_options import NodeId, node_flags
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry

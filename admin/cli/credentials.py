@@ -1,9 +1,7 @@
 """`sluicemq credentials`: manage the credentials of MQTT clients."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import typer
 from rich.table import Table
@@ -37,7 +35,6 @@ app = typer.Typer(
     no_args_is_help=True,
 )
 
-_Kind = TypeVar("_Kind", BasicCredentials, X509Credentials, ScramCredentials)
 Name = Annotated[str, typer.Argument(help="Name of the credentials.")]
 Type = Annotated[
     ClientType,
@@ -296,7 +293,9 @@ def _rules(patterns: list[str] | None, filters: list[str] | None, nothing: bool)
     return rules if rules or nothing else None
 
 
-def _confined(credentials: _Kind, mount_point: str | None, client_id_prefix: str | None) -> _Kind:
+def _confined[Kind: (BasicCredentials, X509Credentials, ScramCredentials)](
+    credentials: Kind, mount_point: str | None, client_id_prefix: str | None
+) -> Kind:
     if mount_point == "":  # as from an unset shell variable; such clients would see all tenants
         raise UsageError("The mount point is empty: give a name, or omit --mount-point.")
     with plain_errors():

@@ -1,7 +1,5 @@
 """`sluicemq credentials import`, `import-mosquitto` and `export`."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

@@ -1,7 +1,5 @@
 """`sluicemq dead-letters`: list, read and resend those of a bridge or webhook."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`sluicemq demo`: replay real data through a full stack and check every delivery."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """`sluicemq explain`: would this client get this message, and if not, why?"""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """`sluicemq gateway`: one gateway, for production."""
 
-from __future__ import annotations
-
 import logging
 from typing import Annotated, Literal
 

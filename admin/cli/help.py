@@ -1,7 +1,5 @@
 """Plain help pages, with commands and flags grouped by task."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

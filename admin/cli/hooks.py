@@ -1,7 +1,5 @@
 """`sluicemq hooks`: try a hooks file before the router gets it."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

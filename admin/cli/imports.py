@@ -1,7 +1,5 @@
 """Arguments and output that the import commands share."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterator

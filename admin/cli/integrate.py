@@ -1,7 +1,5 @@
 """`sluicemq integrate`: run or check the integrations of a file."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

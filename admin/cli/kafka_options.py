@@ -1,7 +1,5 @@
 """The options of every command that uses Kafka."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated

@@ -1,14 +1,12 @@
 """Options and output that the list commands share. A list of any length is printed in constant memory."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from itertools import chain, islice
-from typing import Annotated, Any, Generic, TypeVar
+from typing import Annotated, Any
 
 import typer
 from rich.cells import cell_len
@@ -29,24 +27,23 @@ MAX_TABLE_ROWS = 200
 """A longer list has one line per entry: a table holds all its rows in memory, and draws a row in about 1 ms."""
 
 _MAX_PADDED_WIDTH = 60  # one long value must not widen every line
-_Entry = TypeVar("_Entry")
 
 
 @dataclass(frozen=True)
-class Listing(Generic[_Entry]):
+class Listing[Entry]:
     """How one kind of entry is listed."""
 
     columns: Sequence[str]
-    cells: Callable[[_Entry], Sequence[Text]]
+    cells: Callable[[Entry], Sequence[Text]]
     """An entry's cell in each column, with untrusted text escaped."""
-    fields: Callable[[_Entry], Mapping[str, Any]]
+    fields: Callable[[Entry], Mapping[str, Any]]
     """An entry's JSON object, without secrets. A search looks at its strings, except keywords."""
     if_empty: str | None = None
     """Advice for when no entry exists."""
-    warnings: Callable[[_Entry], Iterable[str]] = lambda _: ()
+    warnings: Callable[[Entry], Iterable[str]] = lambda _: ()
     """An entry's likely mistakes, for stderr."""
 
-    def print(self, entries: Iterable[_Entry], search: str, limit: int | None, *, as_json: bool) -> None:
+    def print(self, entries: Iterable[Entry], search: str, limit: int | None, *, as_json: bool) -> None:
         """Print the first `limit` entries that contain `search`, and say on stderr if there are more."""
         wanted = search.casefold()
         matching = (entry for entry in entries if not wanted or _contains(self.fields(entry), wanted))
@@ -72,12 +69,12 @@ class Listing(Generic[_Entry]):
         elif not first and self.if_empty:
             notify(self.if_empty)
 
-    def _collecting(self, warnings: DiskList[str], entries: Iterable[_Entry]) -> Iterator[_Entry]:
+    def _collecting(self, warnings: DiskList[str], entries: Iterable[Entry]) -> Iterator[Entry]:
         for entry in entries:
             warnings += self.warnings(entry)
             yield entry
 
-    def _lines(self, first: list[_Entry], rest: Iterable[_Entry]) -> Iterator[str]:
+    def _lines(self, first: list[Entry], rest: Iterable[Entry]) -> Iterator[str]:
         """Columns as wide as the first entries need; a longer cell shifts the rest of its line."""
         rows = (
             [cell.plain.replace("\n", "; ") for cell in self.cells(entry)] for entry in chain(first, rest)

@@ -1,7 +1,5 @@
 """Suggests the flags that reach a stack in `./data`. No command uses that stack unasked."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

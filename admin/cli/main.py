@@ -1,7 +1,5 @@
 """The `sluicemq` command and its sub-commands."""
 
-from __future__ import annotations
-
 import sys
 from importlib.metadata import version as installed_version
 from typing import Annotated

@@ -1,7 +1,5 @@
 """What `sluicemq gateway` and `sluicemq coordinator` have in common."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Any
 

@@ -1,7 +1,5 @@
 """`sluicemq nodes`: drain a running node, and remove a stopped one."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`sluicemq notebooks`: Jupyter with its own stack, which the notebooks find through `SLUICEMQ_STACK`."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

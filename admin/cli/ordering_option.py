@@ -1,7 +1,5 @@
 """`--ordering-rule`, for the commands that create or check a cluster's topics."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """Passwords from the terminal or from stdin: never from the command line, which every process can read."""
 
-from __future__ import annotations
-
 import sys
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Renders the page of `sluicemq status`, which fits 80 columns. No I/O."""
 
-from __future__ import annotations
-
 import heapq
 import time
 from collections import deque

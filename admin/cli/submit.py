@@ -1,7 +1,5 @@
 """`sluicemq submit`: run one of the Spark jobs, or print its spark-submit line."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """The metrics and logging options of long-running commands."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

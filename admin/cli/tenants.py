@@ -1,7 +1,5 @@
 """`sluicemq tenants`, and the status of one tenant."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

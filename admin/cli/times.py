@@ -1,7 +1,5 @@
 """Reads the times that options name."""
 
-from __future__ import annotations
-
 from admin.errors import UsageError
 from sluicemq.formats.times import time_or_age, unix_ms
 

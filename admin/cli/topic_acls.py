@@ -1,7 +1,5 @@
 """`sluicemq topics acls`: the minimal Kafka ACLs of an edge."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """`sluicemq topics grow`."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """`sluicemq topics`: create, check, repair, grow and describe the Kafka topics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, Literal
 

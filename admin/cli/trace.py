@@ -1,7 +1,5 @@
 """`sluicemq trace`: follow messages live through gateways, Kafka and the router."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Annotated, Any

@@ -1,7 +1,5 @@
 """`sluicemq up`: keep a whole stack running on this machine."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import signal

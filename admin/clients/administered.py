@@ -1,7 +1,5 @@
 """Operator actions on clients. Each returns only once its effect is visible in the cluster view."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Writes a request to Kafka, and waits for the records that answer it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Generator
 from contextlib import closing
@@ -14,7 +12,7 @@ from kafkaio.writing import Record, Writer
 
 def ask(
     kafka: Kafka, writer: Writer, request: Record, answers_topic: str, key: str, seconds: Callable[[], float]
-) -> Generator[Message, None, None]:
+) -> Generator[Message]:
     """Yield the answers that have this key, until the time is up. `seconds` may grow if Kafka slows down.
 
     Raises:

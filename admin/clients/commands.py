@@ -1,7 +1,5 @@
 """Commands to session owners, sent through the session request log and answered on a reply topic."""
 
-from __future__ import annotations
-
 import threading
 import uuid
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """An index of the pending messages in `tbmq.msg.delayed`, without their payloads."""
 
-from __future__ import annotations
-
 import hashlib
 import heapq
 from collections import OrderedDict

@@ -8,8 +8,6 @@ ClusterError
 └── RejectedError
 """
 
-from __future__ import annotations
-
 
 class ClusterError(Exception):
     """The operation failed, or its outcome is unknown."""

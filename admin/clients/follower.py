@@ -3,8 +3,6 @@
 A background thread retries indefinitely, because the admin server may start before Kafka.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -1,7 +1,5 @@
 """A lazily sorted set of names."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 

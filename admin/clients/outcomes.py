@@ -1,7 +1,5 @@
 """Records changes that go through Kafka, where a request that has failed can still take effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -18,7 +16,7 @@ def recorded(summary: str, /, **details: object) -> Iterator[None]:
     """
     try:
         yield
-    except (ClusterTimeoutError, NotReadyError, AdminError, KeyboardInterrupt):
+    except ClusterTimeoutError, NotReadyError, AdminError, KeyboardInterrupt:
         record_change(f"Not confirmed: {summary}", **details)
         raise
     record_change(summary, **details)

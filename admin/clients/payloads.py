@@ -1,7 +1,5 @@
 """Reads the payloads of retained messages, which the view does not keep."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Protocol
 
@@ -50,7 +48,7 @@ class Payloads:
         try:
             message = found[place.offset]
             record = retained_record.decode(message.key(), message.value(), record_headers(message)).record
-        except (KeyError, RecordError):
+        except KeyError, RecordError:
             raise NotFoundError(f"the retained message on {topic!r} is being replaced: try again") from None
         return record
 

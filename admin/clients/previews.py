@@ -1,7 +1,5 @@
 """The beginning of a payload, for lists."""
 
-from __future__ import annotations
-
 import codecs
 
 PREVIEW_BYTES = 120

@@ -4,8 +4,6 @@ Only coordinators know the pending routes (ADR 2). A scheduler adds them to a de
 retained record in the same transaction (ADR 21), so the message is delivered like a client's.
 """
 
-from __future__ import annotations
-
 import time
 import uuid
 from contextlib import closing

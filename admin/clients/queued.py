@@ -1,7 +1,5 @@
 """Queued-message counts of persistent sessions, from the store or an APPLICATION's Kafka topic."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass

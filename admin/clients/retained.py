@@ -1,7 +1,5 @@
 """An index of `tbmq.msg.retained` for the administration. Payloads are read from Kafka on demand."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 

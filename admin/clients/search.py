@@ -1,7 +1,5 @@
 """Name search by substring or wildcard pattern."""
 
-from __future__ import annotations
-
 import fnmatch
 import re
 from collections.abc import Callable

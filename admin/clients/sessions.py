@@ -1,7 +1,5 @@
 """An in-memory view of the sessions in `tbmq.client.session`."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -234,7 +232,7 @@ def _summary(will: Will) -> Will:
 def _decode(value: bytes, headers: Sequence[tuple[str, bytes | None]]) -> _Row:
     try:
         row = _ROWS.decode(value)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise RecordError(session_record.MALFORMED) from None
     row.state, row.node, row.client_type = map(sys.intern, (row.state, row.node, row.client_type))
     will = will_record.decode(headers)

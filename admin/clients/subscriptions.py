@@ -1,7 +1,5 @@
 """An in-memory view of the subscriptions in `tbmq.client.subscriptions`."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, replace

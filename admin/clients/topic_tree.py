@@ -1,7 +1,5 @@
 """The topics under one filter, with their last value and their rate; pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from itertools import accumulate, takewhile

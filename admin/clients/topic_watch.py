@@ -1,7 +1,5 @@
 """Reads `tbmq.msg.all` into topic trees, for as long as somebody looks at them."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The view of the cluster: sessions, subscriptions, retained and delayed messages, in this process's memory."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The entry point to cluster monitoring, for the API and `sluicemq status`."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """What status and the console call a node's counters."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 LABELS = {

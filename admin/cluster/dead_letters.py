@@ -3,8 +3,6 @@
 They are in the Kafka topic of a session that the worker subscribes to them. A letter is known by its offset there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
@@ -95,7 +93,7 @@ class DeadLetters:
                 )
             return range(self._offsets.starts(self._topic, 1)[0], self._offsets.end(self._topic))
 
-    def between(self, start: int = 0, end: int | None = None) -> Generator[DeadLetter, None, None]:
+    def between(self, start: int = 0, end: int | None = None) -> Generator[DeadLetter]:
         """Oldest first, from one offset to before another."""
         kept = self.offsets()
         return self._read(
@@ -169,7 +167,7 @@ class DeadLetters:
                 )
             raise KafkaException(errors[0])
 
-    def _read(self, start: int, stop: int, end: int) -> Generator[DeadLetter, None, None]:
+    def _read(self, start: int, stop: int, end: int) -> Generator[DeadLetter]:
         """The letters that begin before `stop`."""
         with self._kafka_errors():
             records = self._ranges.records(self._topic, 0, start, min(end, stop + _PARTS_WITHIN))

@@ -1,7 +1,5 @@
 """The settings in which running components differ from the cluster's record, or from one another; pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 

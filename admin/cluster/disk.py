@@ -1,7 +1,5 @@
 """What operators are told about Kafka's disk; pure."""
 
-from __future__ import annotations
-
 from admin.formatting import duration, listed, size
 from contracts.state_record import DiskState
 

@@ -3,8 +3,6 @@
 One such write would pause all deliveries.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Every message that a component has dropped or rejected, by reason (I23); pure."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Which components keep a cluster from writing the newest format (`contracts.record_format`); pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from admin.cluster.states import ALIVE, STOPPED, StateView

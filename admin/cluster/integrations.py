@@ -3,8 +3,6 @@
 A worker's id may change with each start, so one that has ended counts only while no other runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

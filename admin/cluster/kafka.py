@@ -1,7 +1,5 @@
 """Queries for topics, groups and offsets, on connections that the API's threads share."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Drains a running node, and removes a stopped one."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 from admin.clients.errors import ConflictError, NotFoundError, RejectedError

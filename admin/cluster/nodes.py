@@ -1,7 +1,5 @@
 """The nodes and the router as the API and `sluicemq status` show them; pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

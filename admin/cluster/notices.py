@@ -3,8 +3,6 @@
 That can be deliberate, so a notice does not make a cluster unhealthy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from admin.cluster.states import ALIVE, StateView

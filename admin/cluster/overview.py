@@ -1,7 +1,5 @@
 """A cluster's key figures and warnings; pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

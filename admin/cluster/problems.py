@@ -3,8 +3,6 @@
 The one source of the warnings in `sluicemq status`, the API, the console and `sluicemq up`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum

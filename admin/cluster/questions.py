@@ -1,7 +1,5 @@
 """Asks a running component, through Kafka, for what its status reports do not hold."""
 
-from __future__ import annotations
-
 import uuid
 from contextlib import closing
 from dataclasses import replace

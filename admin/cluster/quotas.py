@@ -1,7 +1,5 @@
 """The quotas that running nodes report as nearly full; pure."""
 
-from __future__ import annotations
-
 from admin.cluster.states import ALIVE, StateView
 from admin.formatting import size
 from contracts import quotas

@@ -1,7 +1,5 @@
 """The lag of consumer groups, the router and sinks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 Mirrors the router, dispatchers and gateways, but ignores router hooks and publish authorization.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 

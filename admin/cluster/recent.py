@@ -1,7 +1,5 @@
 """The last minutes of the overview's figures, sampled in the background and kept in memory."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

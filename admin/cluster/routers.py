@@ -1,7 +1,5 @@
 """The list of routers as the API and `sluicemq status` show it; pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from admin.cluster.states import ALIVE, UNRESPONSIVE, StateView

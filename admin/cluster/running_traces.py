@@ -1,7 +1,5 @@
 """The traces that were started through the API. Each has a thread that collects its steps in this process."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The offsets of sinks, which store them in their database instead of a consumer group."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 

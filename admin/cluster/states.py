@@ -1,14 +1,10 @@
 """The latest state record of each component, and which components have stopped reporting."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Protocol
-
-from typing_extensions import override
+from typing import Protocol, override
 
 from admin.errors import KafkaUnavailableError
 from contracts import state_record, tenant_record

@@ -1,7 +1,5 @@
 """A cluster's Kafka topics, compared with their expected configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What waits in an edge's uplink."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from contracts.kafka_topics import KafkaTopics

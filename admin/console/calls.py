@@ -1,7 +1,5 @@
 """In-process API calls on behalf of the logged-in user."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from http import HTTPStatus

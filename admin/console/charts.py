@@ -1,7 +1,5 @@
 """ECharts options for time series, in colours that suit both themes; pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Form, confirmation and read-only dialogs."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

@@ -1,13 +1,8 @@
 """Labelled form fields with optional hints."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TypeVar
 
 from nicegui import ui
-
-F = TypeVar("F", bound=ui.element)
 
 
 def text_field(
@@ -58,7 +53,7 @@ def typed(text: str | None) -> str | None:
     return text if text else None
 
 
-def _finished(field: F, hint: str, required: bool, mono: bool) -> F:
+def _finished[F: ui.element](field: F, hint: str, required: bool, mono: bool) -> F:
     if hint:
         field.props["hint"] = hint
     if required:

@@ -1,7 +1,5 @@
 """A searchable, sortable, paginated table."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any

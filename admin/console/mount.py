@@ -1,7 +1,5 @@
 """Mounts the console on the API's application."""
 
-from __future__ import annotations
-
 from fastapi import FastAPI
 from fastapi.responses import HTMLResponse, RedirectResponse
 from nicegui import app as pages_app

@@ -1,7 +1,5 @@
 """The console's navigation menu."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from identity.roles import UserRole

@@ -1,7 +1,5 @@
 """Access rules as the console shows them: without the markers of their stored form."""
 
-from __future__ import annotations
-
 from admin.console.listing import Cell
 from identity.filter_rules import DENY, WITHHOLD, split_rule
 

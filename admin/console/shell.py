@@ -1,7 +1,5 @@
 """Page registration and the shared layout: navigation, user menu and theme."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from typing import Any

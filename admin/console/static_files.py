@@ -1,7 +1,5 @@
 """The console's bundled styles, images and scripts."""
 
-from __future__ import annotations
-
 from importlib.resources import files
 from pathlib import Path
 

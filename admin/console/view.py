@@ -1,7 +1,5 @@
 """A page's context: API client, user and error display."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from urllib.parse import quote

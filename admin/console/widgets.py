@@ -1,7 +1,5 @@
 """Page widgets: headings, notices, description lists and key figures."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from nicegui import ui

@@ -4,8 +4,6 @@ The package's own loader would import pandas, which takes a second and more memo
 read as they are.
 """
 
-from __future__ import annotations
-
 import csv
 import heapq
 import importlib.util

@@ -1,7 +1,5 @@
 """Publishes readings on one gateway, and records their arrival at nine fixed subscribers and the roaming clients."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """The demo's progress display and result tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 

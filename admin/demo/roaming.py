@@ -1,7 +1,5 @@
 """A roaming client with a persistent session: it goes offline, changes gateways and survives a gateway crash."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time
@@ -109,5 +107,5 @@ class RoamingClient:
                     Client.connect(gateway.host, gateway.port, self._packet, self._on_message, self._session),
                     _CONNACK_TIMEOUT,
                 )
-            except (ConnectionLostError, OSError, TimeoutError):
+            except ConnectionLostError, OSError, TimeoutError:
                 await asyncio.sleep(_PAUSE)

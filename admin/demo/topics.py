@@ -1,7 +1,5 @@
 """The demo's temporary topics on an existing cluster."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

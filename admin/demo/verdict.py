@@ -1,7 +1,5 @@
 """Compares the messages that a subscriber received with those expected. No I/O."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Names the first thing that keeps a message from a client, in the order in which the message meets them; pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple

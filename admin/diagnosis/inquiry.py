@@ -1,7 +1,5 @@
 """Collects the facts about one client and one message: from the views, its node, the store and the router."""
 
-from __future__ import annotations
-
 from admin.clients.errors import ClusterError
 from admin.clients.queued import QueueCounter
 from admin.clients.sessions import ClientQuery

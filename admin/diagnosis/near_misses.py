@@ -1,7 +1,5 @@
 """Finds the mistake in a filter that nearly matches a topic; pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 

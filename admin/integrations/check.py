@@ -1,7 +1,5 @@
 """`sluicemq integrate --check`: tries every connection of a file at once, without sending a message."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass

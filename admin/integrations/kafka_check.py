@@ -1,7 +1,5 @@
 """Tries a Kafka integration's connection and topic, without Spark."""
 
-from __future__ import annotations
-
 from admin.errors import AdminError
 from configuration.integrations.kafka import FromKafka, ToKafka
 from kafkaio.integration_topic import IntegrationTopic

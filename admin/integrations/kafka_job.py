@@ -1,7 +1,5 @@
 """Keeps the Spark job for a file's Kafka tables running, as a child of the worker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`sluicemq gateway`: an edge and a coordinator in one process, joined by direct calls."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import AsyncExitStack

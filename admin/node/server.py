@@ -1,7 +1,5 @@
 """A node as a process: start, run until a signal, stop."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import gc

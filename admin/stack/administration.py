@@ -1,7 +1,5 @@
 """Runs `sluicemq admin`, the web console and HTTP API, as a component of the stack."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from contextlib import closing

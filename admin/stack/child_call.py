@@ -3,22 +3,18 @@
 The SQL libraries take 30 MiB, and `sluicemq up` needs them only to check its databases.
 """
 
-from __future__ import annotations
-
 import os
 import pickle  # only between this process and its own child  # nosec B403
 import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import redirect_stdout
-from typing import TypeVar, cast
+from typing import cast
 
 from admin.errors import AdminError
 
-T = TypeVar("T")
 
-
-def call_in_child(function: Callable[..., T], *arguments: object) -> T:
+def call_in_child[T](function: Callable[..., T], *arguments: object) -> T:
     """Return the result of a module's function. The arguments may hold passwords, and pass through a pipe.
 
     Raises:

@@ -7,8 +7,6 @@ named after its Java installation and class path. A JVM starts normally if its a
 an empty topic.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

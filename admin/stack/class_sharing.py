@@ -1,7 +1,5 @@
 """Where a JVM's class archive is, and the options to use or write it. `class_archives` creates the archives."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Sequence

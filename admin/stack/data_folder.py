@@ -14,8 +14,6 @@ DIR/identity.db    the default identity database: users, credentials and blocked
 DIR/statistics.db  the history of the gateways' counters
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import time
@@ -151,7 +149,7 @@ def _acquire(lock: int, path: Path) -> None:
 def _is_alive(process: str) -> bool:
     try:
         os.kill(int(process), 0)
-    except (ValueError, ProcessLookupError):
+    except ValueError, ProcessLookupError:
         return False
     except PermissionError:
         return True

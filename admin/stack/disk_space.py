@@ -1,7 +1,5 @@
 """Lets a stack start on a full disk. Only a running Kafka applies its retention, and it needs space to start."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

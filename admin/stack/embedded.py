@@ -4,8 +4,6 @@ Kafka, the store, the router, the gateways, the sinks, the admin server and an o
 processes. An existing Kafka cluster can replace the embedded broker.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """Gateways, edges and coordinators as processes of the stack."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`sluicemq up --grow`: first a run without nodes, in which the readers finish the old partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reports the problems and recoveries of a running stack. The supervisor only notices processes that exit."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The worker for bridges and webhooks, and the Spark job for Kafka topics, as parts of the stack."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

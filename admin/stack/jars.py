@@ -4,8 +4,6 @@ PySpark's bundled Ivy resolves `ivy.xml`, and `ivy-delta.xml` for Delta Lake. `p
 fetches them in advance, as `make venv` does. This module never imports PySpark.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import hashlib
@@ -29,7 +27,7 @@ from sluicemq.kafka.security import AwsIamLogin
 DESCRIPTION = Path(__file__).with_name("ivy.xml")
 _DELTA_DESCRIPTION = Path(__file__).with_name("ivy-delta.xml")
 _MSK_DESCRIPTION = Path(__file__).with_name("ivy-msk.xml")
-KAFKA_VERSION, SPARK_VERSION = "4.1.1", "4.2.0"
+KAFKA_VERSION, SPARK_VERSION = "4.1.1", "4.2.1"
 """As in `ivy.xml`."""
 SPARK_SERIES = "4.2"
 """The router and the sinks run on any of its patch releases."""

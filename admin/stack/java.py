@@ -3,8 +3,6 @@
 `python -m admin.stack.java` runs the check before any package is installed, so import only the standard library.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -15,20 +13,12 @@ from pathlib import Path
 
 from admin.errors import AdminError, exit_status_of
 
-MINIMUM = 17
-"""Kafka 4.1's broker and Spark 4 both need Java 17 or newer."""
+MINIMUM = 25
 
-LEAN_MEMORY = (
-    "-XX:MinHeapFreeRatio=20",
-    "-XX:MaxHeapFreeRatio=40",
-    # Trimming is missing before Java 17.0.9, and was experimental at first.
-    "-XX:+IgnoreUnrecognizedVMOptions",
-    "-XX:+UnlockExperimentalVMOptions",
-    "-XX:TrimNativeHeapInterval=10000",
-)
+LEAN_MEMORY = ("-XX:MinHeapFreeRatio=20", "-XX:MaxHeapFreeRatio=40", "-XX:TrimNativeHeapInterval=10000")
 """Options that keep a heap close to its live data, and return the memory that the JIT compiler has freed."""
 
-_INSTALL = f"install Java {MINIMUM} or newer (Debian: apt-get install openjdk-{MINIMUM}-jre-headless)"
+_INSTALL = f"install Java {MINIMUM} or newer (Debian 13: apt-get install openjdk-{MINIMUM}-jre-headless)"
 
 
 def find_java() -> str:

@@ -3,8 +3,6 @@
 Its data survives restarts, including `kill -9` and a change of ports.
 """
 
-from __future__ import annotations
-
 import base64
 import subprocess
 import uuid

@@ -1,7 +1,5 @@
 """Assigns each component of a stack a loopback port for its metrics and health endpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

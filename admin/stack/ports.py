@@ -1,7 +1,5 @@
 """Loopback ports: find free ones, and check that given ones are free before anything is started."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

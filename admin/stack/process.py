@@ -1,7 +1,5 @@
 """A child process in its own process group, whose output goes to a log file and a callback."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -7,8 +7,6 @@ the thread that started the child, and covers grandchildren.
 To save memory, it imports little and runs isolated (`-I -S`).
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -68,7 +66,7 @@ def _kill(group: int) -> bool:
     """Send SIGKILL; return whether the group still exists."""
     try:
         os.killpg(group, signal.SIGKILL)
-    except (ProcessLookupError, PermissionError):
+    except ProcessLookupError, PermissionError:
         return False
     return True
 

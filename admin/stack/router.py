@@ -1,7 +1,5 @@
 """The routers as parts of the stack: `spark-submit` of routing/job.py, as in production, from this machine."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil
@@ -47,7 +45,7 @@ def has_role(metrics_url: str, role: str) -> bool:
         with closing(HTTPConnection(url.netloc, timeout=_SCRAPE_SECONDS)) as connection:
             connection.request("GET", url.path)
             return f"sluicemq_router_{role} 1.0" in connection.getresponse().read().decode().splitlines()
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False
 
 

@@ -1,7 +1,5 @@
 """The sinks as a part of the stack: `spark-submit` of sinks/several.py, all in one small JVM."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Lists a stack's sinks in `tbmq.sys.state` before they start, so that one that never gets to report is noticed."""
 
-from __future__ import annotations
-
 import logging
 
 from admin.stack.sink import Sinks

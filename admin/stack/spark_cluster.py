@@ -5,8 +5,6 @@ application. They need only Java, Spark and a Python with our dependencies.
 The master uses filesystem recovery, so workers and applications survive its restart.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Mapping

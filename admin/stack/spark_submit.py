@@ -1,7 +1,5 @@
 """Builds the local `spark-submit` command for the router and the sinks."""
 
-from __future__ import annotations
-
 import hashlib
 import importlib.util
 import os

@@ -1,7 +1,5 @@
 """The Kafka that a stack uses, embedded or existing: its topics, and how parts are pointed at it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Records a stack's binding settings before its nodes start. If it is the whole cluster, its options decide."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
 

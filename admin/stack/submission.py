@@ -1,7 +1,5 @@
 """Build the spark-submit command for a job of the installed package, on any Spark master."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

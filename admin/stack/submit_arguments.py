@@ -1,7 +1,5 @@
 """Separate spark-submit's options from a job's on one command line."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

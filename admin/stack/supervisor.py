@@ -4,8 +4,6 @@ A component reports progress with output lines that start with a *milestone* (`L
 generic; modules such as `kafka`, `router` and `gateway` describe each component as a `Part`.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 import threading

@@ -7,8 +7,6 @@ writes reach the OS before the reply; a machine crash may lose the last second. 
 latency to each transaction.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path

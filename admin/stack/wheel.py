@@ -3,8 +3,6 @@
 Executors have our dependencies installed, but not SluiceMQ itself.
 """
 
-from __future__ import annotations
-
 import configparser
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The benchmarks: one module each, with a function from the environment to a result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bench.benches.administration import measure_administration

@@ -1,7 +1,5 @@
 """The admin server with 100,000 sessions: load time, memory and request latency."""
 
-from __future__ import annotations
-
 import time
 
 from admin.kafka_topics import topic_administration

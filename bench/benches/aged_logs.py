@@ -1,7 +1,5 @@
 """A gateway's restart on compacted topics that Kafka has not compacted yet."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

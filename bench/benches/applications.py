@@ -1,7 +1,5 @@
 """10,000 connected APPLICATION clients, each with a Kafka topic: threads, memory, CPU and latency."""
 
-from __future__ import annotations
-
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most

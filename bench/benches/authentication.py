@@ -1,7 +1,5 @@
 """One gateway's connect rate with anonymous, password and certificate authentication."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from bench.authenticating_brokers import certificate_brokers, open_brokers, password_brokers

@@ -1,7 +1,5 @@
 """`sluicemq backup` and `sluicemq restore` of a large cluster, and of a tenth of it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

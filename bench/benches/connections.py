@@ -1,7 +1,5 @@
 """Memory per idle connection, connect rate, and SUBSCRIBE → SUBACK latency."""
 
-from __future__ import annotations
-
 from bench.brokers import OURS, Broker
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, at_least, at_most

@@ -1,7 +1,5 @@
 """Delivered messages per second and their latency, on the stack of `sluicemq up`, beside Mosquitto, NATS and HiveMQ."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The loads of `delivered` beside an earlier release, with Kafka's requests, which hardly depend on the machine."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Sequence

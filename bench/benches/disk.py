@@ -1,7 +1,5 @@
 """The bytes that Kafka keeps for a message on each path, without and with compression."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

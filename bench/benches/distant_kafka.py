@@ -1,7 +1,5 @@
 """Delivery latency when Kafka is a round trip away, as a managed cluster is."""
 
-from __future__ import annotations
-
 from admin.stack.embedded import StackOptions
 from bench.brokers import broker_of
 from bench.delivery_stack import TRICKLE, deliver

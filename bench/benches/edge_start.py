@@ -1,7 +1,5 @@
 """Whether an edge's start time and memory depend on the size of the cluster (I13)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

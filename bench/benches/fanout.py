@@ -1,7 +1,5 @@
 """Fan-out: one publisher, 500 subscribers on the same gateway, QoS 0, through Kafka and the router."""
 
-from __future__ import annotations
-
 from bench.benches.ingest import broker_cpu
 from bench.brokers import OURS, Broker
 from bench.environment import Environment

@@ -1,7 +1,5 @@
 """A fleet of impatient devices in reconnect storms, beside peers, fixed paces and a release."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Callable
 from dataclasses import asdict, replace

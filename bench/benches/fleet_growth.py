@@ -1,7 +1,5 @@
 """A cluster with 100,000 and with 1,000,000 stored devices."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Whether the work for one persistent message grows with the number of gateways (I13)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from admin.stack.gateway import MqttAddress

@@ -1,7 +1,5 @@
 """Ingest: PUBLISH at QoS 1 → PUBACK, that is, durable in Kafka (at the peers: in memory)."""
 
-from __future__ import annotations
-
 from bench.brokers import OURS, Broker
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, at_least

@@ -1,7 +1,5 @@
 """Whether the intake's cost per batch depends on the number of active edges (I13, I14)."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 from itertools import pairwise

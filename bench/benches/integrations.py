@@ -1,7 +1,5 @@
 """A bridge and a batched webhook, beside one APPLICATION and a Mosquitto bridge; and what a dead target costs."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

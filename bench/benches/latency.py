@@ -1,7 +1,5 @@
 """End-to-end QoS 1 latency between two gateways at a steady rate, with rollovers reported separately."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Any

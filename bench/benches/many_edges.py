@@ -1,7 +1,5 @@
 """What idle edges cost a cluster (I28). The peer is the same stack before they join."""
 
-from __future__ import annotations
-
 import asyncio
 import struct
 import sys

@@ -1,7 +1,5 @@
 """Many offline sessions: the sink's write rate and the store's size."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

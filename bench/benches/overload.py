@@ -1,7 +1,5 @@
 """Whether the broker slows publishers down and stays up while they offer more than it can route."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Sequence

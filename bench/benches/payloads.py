@@ -1,7 +1,5 @@
 """Converting JSON and Sparkplug B payloads to typed columns, beside Spark's plain `from_json`."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """What presence costs: the connect rate of a gateway with and without it, in alternating rounds."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

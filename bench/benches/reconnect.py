@@ -1,7 +1,5 @@
 """100,000 idle connections over the gateways, and how fast a dead gateway's clients return."""
 
-from __future__ import annotations
-
 import signal
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """An edge at a remote site, beside a combined gateway on an equal link (I13, I14)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A replay's throughput and memory, and the cost of reading messages as a table."""
 
-from __future__ import annotations
-
 from admin.stack.kafka import running_kafka
 from bench import replay_job
 from bench.benches.router import Table, prepare_backlog, run_spark

@@ -1,7 +1,5 @@
 """Retained messages: memory of each, and how long SUBSCRIBE takes beside a hundred thousand that it does not match."""
 
-from __future__ import annotations
-
 from bench.brokers import OURS
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, at_most

@@ -1,7 +1,5 @@
 """The router on a backlog, beside a plain copy by the same Spark, with a thousand and with a million routes."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -4,8 +4,6 @@ Each fault's window lasts until the failed router is a standby again, so it incl
 machine. A stack with two routers delays a restart by 5 s, which is subtracted from the single router's figure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterator

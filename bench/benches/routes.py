@@ -1,7 +1,5 @@
 """The router with millions of routes: load time, rollover pause and memory."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Iterator

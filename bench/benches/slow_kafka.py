@@ -1,7 +1,5 @@
 """Whether the broker keeps serving while Kafka is slow (I17), and how many Kafka clients it holds while idle."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Whether `sluicemq up` leaks: a long run with frequent rollovers, subscription churn and moderate traffic."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Reading MQTT messages as a DataFrame, beside Spark's plain Kafka read."""
 
-from __future__ import annotations
-
 from admin.stack.kafka import running_kafka
 from bench import source_job
 from bench.benches.router import Table, prepare_backlog, run_spark

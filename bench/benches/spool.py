@@ -1,7 +1,5 @@
 """Store and forward: how fast an edge acknowledges without Kafka, and how fast it catches up."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The startup time and memory of `sluicemq up`, including the admin server."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Whether the delivery rate holds through the router's rollovers."""
 
-from __future__ import annotations
-
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, at_least, at_most
 from bench.load.process import Measured, run

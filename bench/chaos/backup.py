@@ -1,7 +1,5 @@
 """Takes a backup beside the traffic, restores it into a new cluster, and records what the clients find there."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A run in which each of three Kafka brokers fails in turn, and MQTT clients must notice nothing but a delay."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import math

@@ -1,7 +1,5 @@
 """`python -m bench.chaos`: start a stack, run, and report. The exit status is 1 after any violation."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

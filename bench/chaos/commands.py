@@ -1,7 +1,5 @@
 """Runs `sluicemq` commands as an operator would, without blocking the clients."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """Kills and observes the processes of a stack without blocking the clients' event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator

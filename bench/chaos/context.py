@@ -1,7 +1,5 @@
 """What the clients and the fault injector of a run share."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The stack under test: every component reaches Kafka through its own relay, and some edges have a spool."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Reads what a stack says it has dropped: the store's count, and the counters in the components' state records."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Mapping

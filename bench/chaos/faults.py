@@ -1,7 +1,5 @@
 """The faults, their order for a seed, and the record of an injected one. No I/O."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

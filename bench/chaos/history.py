@@ -3,8 +3,6 @@
 Times are seconds since the run began, on the clients' one clock.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Container
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 A restarted sink or standby router is waited for only by the next fault that concerns it, since a JVM starts slowly.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Saves the Kafka records of a failed run as text, so that they can be searched without a broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

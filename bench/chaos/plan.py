@@ -1,7 +1,5 @@
 """The options of a run, and its clients. Pure data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from itertools import count, islice, product

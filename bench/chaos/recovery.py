@@ -1,7 +1,5 @@
 """How long acknowledgements and deliveries stalled during a fault. Pure; times are seconds since the run began."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A run's report: a table for the terminal, and everything as JSON."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from collections import Counter

@@ -1,7 +1,5 @@
 """A client that keeps reconnecting, taking its session from node to node, and records what happens to it."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Sequence

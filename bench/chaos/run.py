@@ -1,7 +1,5 @@
 """One run on an embedded stack: its clients, its faults and its result."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

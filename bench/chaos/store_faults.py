@@ -1,7 +1,5 @@
 """Makes the embedded Valkey fail a write halfway, or lose its latest writes."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator

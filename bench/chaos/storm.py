@@ -1,7 +1,5 @@
 """The fault `fleet:storm`: many impatient devices arrive at once, beside the usual traffic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from admin.errors import AdminError

@@ -1,7 +1,5 @@
 """The clock and event log of a run."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

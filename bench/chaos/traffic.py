@@ -1,7 +1,5 @@
 """The publishers and subscribers of a run."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """All clients of a run, from their first CONNECT to the final drain. They need only the nodes' addresses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -137,6 +135,6 @@ async def _responds(roamer: Roamer) -> bool:
         return False
     try:
         await asyncio.wait_for(roamer.client.ping(), _PING_SECONDS)
-    except (ConnectionLostError, LocalProtocolError, TimeoutError):
+    except ConnectionLostError, LocalProtocolError, TimeoutError:
         return False
     return True

@@ -1,7 +1,5 @@
 """The application behind a fleet: it sends commands, collects readings, and knows which of them were lost."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import deque

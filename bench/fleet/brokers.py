@@ -1,7 +1,5 @@
 """The brokers that a fleet connects to: the embedded stack, `sluicemq up` of any source tree, and the peers."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import tarfile

@@ -4,8 +4,6 @@ The process prints a line once both are in. It answers each line of its input wi
 ends with its input.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -1,7 +1,5 @@
 """What a coordinator pays at its start for the subscriptions of other nodes' devices."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """CPU seconds by component, across restarts of the components."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from contextlib import suppress

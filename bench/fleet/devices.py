@@ -4,8 +4,6 @@ The topics of a fleet are `<name>/<number>/status`, `<name>/<number>/reading`, `
 `<name>/all`. The first `KEY_BYTES` of a reading or command identify it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -1,7 +1,5 @@
 """The `fleet` bench's figures and their targets. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 
 from bench.brokers import MOSQUITTO

@@ -1,7 +1,5 @@
 """A stack with many stored devices, some of which connect: its start, its failures, and its administration."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """One network connection that carries MQTT packets, over TCP, TLS or WebSocket."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections import deque
@@ -13,6 +11,7 @@ from functools import cached_property, partial
 from bench.fleet import websocket
 from bench.fleet.options import Transport
 from bench.load.client import Client
+from configuration.tls import client_context
 
 _RECORD_BYTES = 16_384
 HOST = "127.0.0.1"
@@ -36,7 +35,7 @@ class Listeners:
     @cached_property
     def tls(self) -> ssl.SSLContext | None:
         """The clients' context. They resume no TLS session."""
-        return ssl.create_default_context(cafile=self.authority) if self.transport == "tls" else None
+        return client_context(self.authority) if self.transport == "tls" else None
 
 
 class Link(Client):

@@ -1,7 +1,5 @@
 """What a run of the `fleet` bench includes. Plain data, no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

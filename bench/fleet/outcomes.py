@@ -1,7 +1,5 @@
 """What a fleet's run measured, and its lines for the terminal. Plain data, no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Credentials for a whole fleet, created in seconds. Every client still costs the broker a check of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import bcrypt

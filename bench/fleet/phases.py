@@ -1,7 +1,5 @@
 """Takes a fleet through its phases on one broker, and measures each."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import time

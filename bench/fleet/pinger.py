@@ -1,7 +1,5 @@
 """Measures the stalls of a node's event loop from outside."""
 
-from __future__ import annotations
-
 import time
 
 from bench.fleet.links import Listeners

@@ -1,7 +1,5 @@
 """A client that gives up a slow connect, and keeps trying until it is stopped."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """The devices' statuses as a subscriber sees them: retained ones, and wills as they are published."""
 
-from __future__ import annotations
-
 from bench.fleet.devices import ONLINE, Fleet
 from bench.fleet.retrying import Attempts, Retries, RetryingClient
 from bench.fleet.waiting import until

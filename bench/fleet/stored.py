@@ -1,7 +1,5 @@
 """Writes what offline devices leave in Kafka: a session, two subscriptions and a retained status each."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One chunk of firmware for a large fleet that is offline, of which a sample then wakes up."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import closing

@@ -1,7 +1,5 @@
 """One storm on a running cluster, judged by what its clients saw. The chaos runs and the tests share it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import closing

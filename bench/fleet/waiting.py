@@ -1,7 +1,5 @@
 """Waits for a condition on counters that thousands of clients change; an event for each change would cost more."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

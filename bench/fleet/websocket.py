@@ -1,7 +1,5 @@
 """The client's side of a WebSocket (RFC 6455), as far as a load generator needs it. No I/O."""
 
-from __future__ import annotations
-
 UPGRADE = (
     b"GET /mqtt HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
     b"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n"

@@ -1,7 +1,5 @@
 """Connects many APPLICATION clients, and measures their idle cost and message latency."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

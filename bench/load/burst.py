@@ -1,7 +1,5 @@
 """Several publishers send a QoS 1 burst to one connected persistent subscriber."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

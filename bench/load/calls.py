@@ -1,7 +1,5 @@
 """Clients that wait for answers: calls with a reply topic each, and CONNECTs one at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

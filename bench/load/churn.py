@@ -1,7 +1,5 @@
 """Subscription churn: clients that keep subscribing to new filters and dropping old ones."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os
@@ -10,7 +8,6 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
@@ -23,11 +20,9 @@ _SECONDS_TO_ANSWER = 120.0  # generous, for a busy machine
 _SHAPE_SECONDS, _SHAPES_AT_A_TIME = 10, 3
 _SESSION_EXPIRY = 5  # seconds
 
-Answer = TypeVar("Answer")
 
-
-async def answer(request: Awaitable[Answer]) -> Answer:
-    """Wait for the broker, or raise `TimeoutError`. Python 3.11's `wait_for` could swallow a cancellation."""
+async def answer[Answer](request: Awaitable[Answer]) -> Answer:
+    """Wait for the broker, or raise `TimeoutError`."""
     async with asyncio.timeout(_SECONDS_TO_ANSWER):
         return await request
 
@@ -76,7 +71,7 @@ class Churn:
         while True:
             try:
                 await self._visit(next(self._visits))
-            except (ConnectionLostError, OSError):
+            except ConnectionLostError, OSError:
                 self.failures += 1
                 await asyncio.sleep(1)
 

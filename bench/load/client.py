@@ -1,7 +1,5 @@
 """The MQTT 3.1.1 client of the loads. It writes prepared packets, and reads no more than a load needs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import cast

@@ -1,7 +1,5 @@
 """Opens many idle connections, and measures the connect rate and the broker's memory."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import resource

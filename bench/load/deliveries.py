@@ -1,7 +1,5 @@
 """Publishers that each have their own topic, and the subscribers of those topics. Only delivered messages count."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import struct
@@ -10,7 +8,6 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from bench.load import packets
 from bench.load.client import Client, answering_client, forget_session
@@ -29,7 +26,6 @@ _DRAIN_SECONDS = 30.0
 _CONNECTING = 200  # clients at a time
 _SHARE_MEMBERS = 4
 
-Item = TypeVar("Item")
 Requests = Callable[[], Counter[str]]
 """Reads Kafka's request counters."""
 
@@ -210,7 +206,7 @@ async def observe(traffic: Traffic, load: DeliveriesLoad, requests: Requests = C
     }
 
 
-async def _gather(steps: Iterable[Awaitable[Item]]) -> list[Item]:
+async def _gather[Item](steps: Iterable[Awaitable[Item]]) -> list[Item]:
     """The results in order; a burst of connects would overflow the broker's accept queue."""
     slots = asyncio.Semaphore(_CONNECTING)
 

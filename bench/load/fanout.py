@@ -1,7 +1,5 @@
 """Fan-out: one publisher, many subscribers, QoS 0. Deliveries are counted as bytes, since all have one length."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -1,7 +1,5 @@
 """Holds idle connections to one node, and reconnects them to the other nodes when it fails."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A subscriber that acknowledges, counts and times fixed-size QoS 1 messages."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

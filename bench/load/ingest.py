@@ -1,7 +1,5 @@
 """Publishers that keep a window of QoS 1 messages in flight and count PUBACKs."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Messages leave by a schedule, whether or not earlier ones have arrived (open loo
 every message that it kept waiting.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import struct

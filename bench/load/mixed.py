@@ -1,7 +1,5 @@
 """Moderate traffic of every kind that can run for hours, and counts lost and duplicated messages in bounded memory."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time
@@ -190,7 +188,7 @@ class MixedTraffic:
     async def _counting_failures(self) -> AsyncIterator[None]:
         try:
             yield
-        except (ConnectionLostError, OSError):
+        except ConnectionLostError, OSError:
             self.failures += 1
             await asyncio.sleep(1)
 

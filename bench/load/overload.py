@@ -4,8 +4,6 @@ A publisher obeys back-pressure: while its window of unacknowledged messages is 
 Times are seconds on the monotonic clock, which all processes share.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

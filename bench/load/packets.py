@@ -1,7 +1,5 @@
 """The few MQTT 3.1.1 packets of the loads, built and split by hand: a generator shares its cores with the broker."""
 
-from __future__ import annotations
-
 CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, PINGRESP = 2, 3, 4, 5, 6, 7, 9, 13
 """Packet types."""
 PINGREQ = b"\xc0\x00"

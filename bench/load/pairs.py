@@ -1,7 +1,5 @@
 """Pairs of a QoS 1 publisher and a connected persistent subscriber, each pair on its own topic."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from dataclasses import dataclass

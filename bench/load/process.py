@@ -1,7 +1,5 @@
 """A load generator as a process: its arguments go in as JSON, its result comes out as JSON."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys
@@ -9,11 +7,10 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict, is_dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import uvloop
 
-Load = TypeVar("Load")
 Measured = dict[str, Any]
 
 ROOT = Path(__file__).parents[2]
@@ -63,7 +60,7 @@ def run(load: object, seconds: float, on_tick: Callable[[], None] = lambda: None
         ) from None
 
 
-def main(kind: type[Load], measure: Callable[[Load], Awaitable[Measured]]) -> None:
+def main[Load](kind: type[Load], measure: Callable[[Load], Awaitable[Measured]]) -> None:
     """The generator's side: read the arguments, measure, print."""
 
     async def measured() -> Measured:

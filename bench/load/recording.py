@@ -1,7 +1,5 @@
 """Measures the messages and the CPU time of a running load."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

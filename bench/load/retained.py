@@ -1,7 +1,5 @@
 """Retained messages: what each costs the broker in memory, and how long a filter that matches none of them takes."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -1,7 +1,5 @@
 """One set of clients at saturation, counted in slices: first with constant subscriptions, then beside churn."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """Open-loop QoS 1 traffic that runs in the caller's event loop for as long as a block lasts."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -1,7 +1,5 @@
 """Subscribing: one client that subscribes to one filter after the other, and times each SUBACK."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

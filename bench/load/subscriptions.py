@@ -1,7 +1,5 @@
 """Subscriptions by the million at one broker: clients with hundreds of filters each, and what they cost in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

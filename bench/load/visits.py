@@ -1,7 +1,5 @@
 """Measures the connect rate with concurrent clients that connect and immediately disconnect."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import ssl
@@ -14,6 +12,7 @@ from bench.load.client import Client
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter
 from bench.statistics import percentile
+from configuration.tls import client_context
 
 _SOURCES = 16
 """Loopback addresses to connect from: each has some 28,000 ports, which a closed connection holds for a minute."""
@@ -114,7 +113,7 @@ async def measure(load: VisitsLoad) -> Measured:
 def _context(load: VisitsLoad) -> ssl.SSLContext | None:
     if load.authority is None:
         return None
-    context = ssl.create_default_context(cafile=load.authority)
+    context = client_context(load.authority)
     if load.certificate is not None:
         context.load_cert_chain(load.certificate)
     return context

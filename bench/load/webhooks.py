@@ -1,7 +1,5 @@
 """The publishers of `deliveries`, with an HTTP endpoint for JSON batches in place of the subscribers."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

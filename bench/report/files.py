@@ -1,7 +1,5 @@
 """A run's files: `latest.json`, `latest.md`, and a PNG for each plot."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform

@@ -1,7 +1,5 @@
 """Plots as PNG: bars of throughput, latency by percentile, latency over time. Drawn without a display."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`python -m bench.soak FILE`: the table of a running, interrupted or finished soak."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Shortens the cycles in which Kafka and the store free space, so that a soak's disk is level within an hour."""
 
-from __future__ import annotations
-
 from redis import Redis
 
 from admin.kafka_topics import topic_administration

@@ -1,7 +1,5 @@
 """A soak's samples, and their file: one JSON object a line, written as soon as it is taken."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field

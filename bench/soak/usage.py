@@ -1,7 +1,5 @@
 """What the processes and scratch folders of `sluicemq up` use at one moment."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Judges a soak's samples: whether usage is flat after the warm-up, and whether every message arrived once. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

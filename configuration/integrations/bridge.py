@@ -1,7 +1,5 @@
 """The tables `[broker]` and `[bridge.NAME]`."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Annotated, Literal, Self

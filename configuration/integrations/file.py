@@ -1,7 +1,5 @@
 """Reads and validates the integrations file. Its errors quote no URL, header or secret."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from difflib import get_close_matches

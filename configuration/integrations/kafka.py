@@ -1,7 +1,5 @@
 """The tables `[to_kafka.NAME]` and `[from_kafka.NAME]`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from graphlib import CycleError, TopologicalSorter

@@ -1,7 +1,5 @@
 """The kinds of values that all tables of the integrations file share."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The table `[webhook.NAME]`."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Literal, Self
 

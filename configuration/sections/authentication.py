@@ -1,7 +1,5 @@
 """The authentication providers' settings. `identity.settings` checks them and builds the providers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Any, Literal
 

@@ -1,7 +1,5 @@
 """An edge's settings, apart from listeners, limits and authentication."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """An edge's rate limits, buffer limit, subscription quotas and session lifetimes."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """A gateway's listeners."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The settings of every node, and those of coordinators."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

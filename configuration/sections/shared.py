@@ -1,7 +1,5 @@
 """Settings that several components read, and the administration's own."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field, SecretStr

@@ -1,7 +1,5 @@
 """Membership in the share groups of persistent APPLICATIONs. A `group` is `$share/<group>/<filter>`."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """An edge reads its APPLICATIONs' Kafka topics directly; the coordinator creates them and looks up their ends."""
 
-from __future__ import annotations
-
 from contracts.link.forwarding import ClientId
 from contracts.link.messages import Event, Query
 

@@ -1,7 +1,5 @@
 """The first header of every record in an edge's uplink and event topics."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated
 

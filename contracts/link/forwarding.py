@@ -4,8 +4,6 @@ A *stream* joins one edge to the forwarder of one partition, with sequence numbe
 retransmitted: after any gap the edge opens a new stream and attaches its clients again.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -1,7 +1,5 @@
 """An edge's lease: how it is taken, renewed and ended, and its record in `tbmq.sys.edges`."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -3,10 +3,6 @@
 A class's name and its field names are the wire format. Add fields with defaults, and rename nothing.
 """
 
-from __future__ import annotations
-
-from typing import Generic, TypeVar
-
 import msgspec
 
 from sluicemq.formats.errors import RecordError
@@ -20,13 +16,7 @@ class Event(msgspec.Struct, frozen=True, omit_defaults=True):
     """From a coordinator to an edge."""
 
 
-AnswerT = TypeVar("AnswerT", bound=Event)
-EventT = TypeVar("EventT", bound=Event)
-RequestT = TypeVar("RequestT", bound=Request)
-_T = TypeVar("_T")
-
-
-class Query(Request, Generic[AnswerT], frozen=True):
+class Query[AnswerT: Event](Request, frozen=True):
     """A request with one answer. Repeating it must be harmless: a new coordinator is asked again."""
 
 
@@ -39,7 +29,7 @@ def encode(message: msgspec.Struct) -> bytes:
     return msgspec.msgpack.encode(message)
 
 
-def decode(kind: type[_T], value: bytes | None) -> _T:
+def decode[T](kind: type[T], value: bytes | None) -> T:
     """Read a message of a known type; raises `RecordError`."""
     try:
         return msgspec.msgpack.decode(value or b"", type=kind)

@@ -1,7 +1,5 @@
 """Trace switches, and the status of an edge's coordinator."""
 
-from __future__ import annotations
-
 from contracts.link.messages import Event, Query, Request
 from contracts.trace_record import TraceSwitch
 

@@ -6,8 +6,6 @@ can refer to a payload that another stream has carried. If the edge lacks it aft
 sends that payload again.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from contracts.link import messages

@@ -8,13 +8,11 @@ Publishes and records are durable and take effect once. Requests only change a c
 those that still matter on `CoordinatorChanged`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple, Protocol
 
-from contracts.link.messages import AnswerT, EventT, Query, Request
+from contracts.link.messages import Event, Query, Request
 from sluicemq.formats.headers import Headers
 
 
@@ -168,8 +166,8 @@ class Link(Protocol):
     def send(self, request: Request) -> None:
         """Send a request. Requests and queries are handled in order; answers and events arrive as they were sent."""
 
-    def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
+    def ask[AnswerT: Event](self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
         """Send a query, and call back once with its answer, however long that takes."""
 
-    def listen(self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
+    def listen[EventT: Event](self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
         """Receive the events of one type."""

@@ -1,7 +1,5 @@
 """Link messages of the publish path: probes, end offsets and QoS 2 recovery."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -1,7 +1,5 @@
 """How an edge reads retained messages: one read per SUBSCRIBE, in pages (ADR 15)."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -3,8 +3,6 @@
 Its envelope's `SpoolPosition` is that of the first message, and the messages' times are relative to its `at_ms`.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -1,7 +1,5 @@
 """What an edge learns about the subscription log, which it never reads. Keys are those of the log's records."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """How an edge learns the publish rates of its clients' tenants."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

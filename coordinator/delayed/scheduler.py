@@ -4,13 +4,10 @@ A due message and its tombstone are written in one transaction, so the message i
 of a cancelled message is fenced in the same way, so no message is both cancelled and published.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection
 from itertools import islice
-
-from typing_extensions import override
+from typing import override
 
 from contracts import delayed_record, publish_record
 from contracts.consumer_groups import schedulers_group

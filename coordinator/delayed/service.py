@@ -1,7 +1,5 @@
 """The facade of the delayed-message scheduler."""
 
-from __future__ import annotations
-
 import asyncio
 
 from coordinator.context import CoordinatorContext

@@ -3,8 +3,6 @@
 A message costs its key and a few numbers here, whatever its size: it is read again when it is due.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator
 

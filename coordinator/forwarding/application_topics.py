@@ -1,7 +1,5 @@
 """Creates APPLICATIONs' Kafka topics and looks up their end offsets. Concurrent queries share Kafka requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 from contextlib import suppress

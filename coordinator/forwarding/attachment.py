@@ -10,8 +10,6 @@ queues the backlog, then the held two, and from there the attachment follows the
 hold, it would have dropped them all, and read the log again from offset 100: a read costs time, but never a message.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """The queue under one key of the persisted log: all its offsets, and only its first messages (I24). No I/O."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

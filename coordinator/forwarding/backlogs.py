@@ -1,7 +1,5 @@
 """The unacknowledged messages under one key of the persisted log: the store's, and then the rest of the log."""
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

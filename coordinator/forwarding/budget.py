@@ -1,7 +1,5 @@
 """The memory of all queues of one forwarder (I24)."""
 
-from __future__ import annotations
-
 import asyncio
 
 from contracts.read_ahead import ReadAheadBudget

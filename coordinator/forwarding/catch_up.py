@@ -3,8 +3,6 @@
 A client turns to the store only for what retention has deleted from the log.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A forwarder's position and deduplication state in one partition of `tbmq.msg.persisted`."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Container, Sequence

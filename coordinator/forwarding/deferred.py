@@ -4,8 +4,6 @@ Every later record of a partition waits for a broadcast's distribution. So the w
 its turn in a page, and a further message for the same list is appended once for all who still wait.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from contracts.persisted_record import Message

@@ -1,7 +1,5 @@
 """Reads the partitions of `tbmq.msg.persisted` that are assigned to this coordinator."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,14 +1,11 @@
 """The forwarders' consumer group. Owning a partition of `tbmq.client.attachments` means forwarding that of the log."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading
 from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-
-from typing_extensions import override
+from typing import override
 
 from contracts.attachment_record import AttachmentRecord, StreamUpdate
 from contracts.consumer_groups import forwarders_group

@@ -4,8 +4,6 @@ The router's task waits some milliseconds for each topic that its producer does 
 wait with it. The router introduces topics itself, a few at a time, but only once a minute.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterable

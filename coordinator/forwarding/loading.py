@@ -10,8 +10,6 @@ position, 90, and applies pump's records from 90 to 100 itself. The backlog is m
 98 would be lost and 85 repeated, which QoS 2 forbids.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Carries frames to a node: as events to the edge in this process, and through Kafka to any other."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from weakref import WeakValueDictionary
 

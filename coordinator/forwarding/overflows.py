@@ -4,8 +4,6 @@ Only a forwarder knows that: it serves a connected client from the log, whatever
 A dispatcher does the same for a share group whose member is connected.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads the further pages of backlogs from the store, as their clients take them (I24)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Distributes one partition of `tbmq.msg.persisted` over the streams of the nodes that have its clients."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Reads of `tbmq.msg.persisted` behind a forwarder's cursor."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +11,7 @@ from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import LIST_SEPARATOR, Event, Message, encode_key, memory_of
 from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
-from coordinator.forwarding.searches import Result, Scan, Search
+from coordinator.forwarding.searches import Scan, Search
 from kafkaio import Kafka
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
@@ -86,7 +84,7 @@ class OffsetRangeReader:
             found, start = self.scan(partition, [key], range(start, end), _FOLLOWED)
             yield from found.get(key, ())
 
-    def search(self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
+    def search[Result](self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
         """Run searches side by side, so that they share each pass; raises `KafkaException`."""
         results: dict[int, Result] = {}
         while len(results) < len(searches):
@@ -99,7 +97,7 @@ class OffsetRangeReader:
             self._pass(partition, scans)
         return [results[index] for index in range(len(searches))]
 
-    async def search_aside(self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
+    async def search_aside[Result](self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
         """The same in a thread of its own, so that a long search holds up no other client's backlog (I10)."""
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._slow_thread, self.search, partition, searches)

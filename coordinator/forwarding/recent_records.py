@@ -4,8 +4,6 @@ A backlog is the store's part and the log's after it. Reading the latter from Ka
 So records stay for as long as there is room, however far behind the sink is.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field

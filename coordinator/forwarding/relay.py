@@ -3,8 +3,6 @@
 Heartbeats cost an edge no traffic. They reveal a lost request or a new forwarder, and their absence a lost node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

@@ -4,11 +4,9 @@ A search is a generator. It yields each part of the log that it needs, and `Offs
 records. So any number of searches share each pass over the log (I27).
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Generator, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from contracts.overflow import Overflow
 from contracts.persisted_log import ClearedMessages, Repeats, UnfinishedMessages, has_offset, is_shared
@@ -18,8 +16,6 @@ MOST_TOGETHER = 2_000
 """Searches in one pass. Each part of the log that it reads is offered to all of them."""
 _FIRST_SPAN = 5_000  # records that a backward search begins with
 _REPLAYED = 100_000  # records; a router saves its position about every 5 s, and repeats the rest
-
-Result = TypeVar("Result")
 
 
 class Scan(NamedTuple):
@@ -31,7 +27,7 @@ class Scan(NamedTuple):
     """Returns True once it needs no further record."""
 
 
-Search = Generator[Scan, None, Result]
+type Search[Result] = Generator[Scan, None, Result]
 
 
 def unfinished(

@@ -1,7 +1,5 @@
 """The coordinator's part in delivery to persistent sessions. It owns the session store."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """The forwarder's end of one node's stream: packs its clients' messages into numbered frames. No I/O."""
 
-from __future__ import annotations
-
 import secrets
 from collections import OrderedDict
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Readers detect lost, duplicated and reordered records by their sequence numbers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

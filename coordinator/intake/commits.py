@@ -1,7 +1,5 @@
 """Writes a batch's effects, the edges' results and the new positions in one transaction."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from itertools import chain

@@ -4,8 +4,6 @@ librdkafka has no fetch sessions, so each fetch lists all partitions of its cons
 With one consumer for a thousand uplinks, a single heartbeat would cost a thousand visits. So each gets a share (I28).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait

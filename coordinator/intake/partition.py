@@ -1,7 +1,5 @@
 """One partition of the intake: a partition of the inbox, and the uplinks of the edges whose ids hash to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from contracts.kafka_topics import KafkaTopics

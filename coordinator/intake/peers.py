@@ -1,7 +1,5 @@
 """The event loop's half of the intake: passes remote edges' requests to the services, and sends what these emit."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter, defaultdict, deque
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Validates the publishes of uplinks and of the inbox, and drops headers that could pass for the broker's own."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import lru_cache
 

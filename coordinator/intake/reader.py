@@ -4,8 +4,6 @@ Idle edges write heartbeats and reports all the time, and each would cost a tran
 messages would wait. So such records gather for a moment (I28). A source's next urgent record takes them along.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections import deque

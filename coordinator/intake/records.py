@@ -1,7 +1,5 @@
 """Validates the records of uplinks and of the inbox. Nothing that an edge says about another node is accepted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -111,7 +109,7 @@ def _spooled(record: Message, node: str, incarnation: str, first: SpoolPosition)
 def _headers(record: Message) -> RecordHeaders:
     try:
         return record_headers(record)
-    except (UnicodeDecodeError, SystemError):  # Kafka does not check, and the client library fails
+    except UnicodeDecodeError, SystemError:  # Kafka does not check, and the client library fails
         raise RecordError("a header's name is not UTF-8") from None
 
 

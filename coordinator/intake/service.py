@@ -10,14 +10,11 @@ co2's clock. It expires only if Kafka confirms that the uplink has no unread rec
 backlog nor an outage of Kafka publishes the wills of a healthy edge's clients.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
-
-from typing_extensions import override
+from typing import override
 
 from contracts.consumer_groups import intake_group
 from contracts.link.leases import EdgeRecord

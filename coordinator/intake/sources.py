@@ -1,13 +1,10 @@
 """Decides the effects of an inbox partition's or an uplink's records. No I/O."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
-
-from typing_extensions import override
+from typing import override
 
 from contracts import session_event
 from contracts.link import messages

@@ -4,8 +4,6 @@ Every coordinator follows the status reports, but only the one with the lowest n
 edges (I28). Two that disagree for a moment publish the same values.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

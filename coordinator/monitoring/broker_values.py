@@ -1,7 +1,5 @@
 """Mosquitto's `$SYS/broker/…` values, summed over the status reports of the running nodes. No I/O and no clock."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress

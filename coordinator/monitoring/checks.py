@@ -1,7 +1,5 @@
 """The health checks of Kafka and the session store. The latter blocks, so never call it in the event loop."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Publishes `$SYS/brokers`. Edges do not, because the list grows with the cluster (I13)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Turns the results of probes into a health check, metrics and a part of the status record."""
 
-from __future__ import annotations
-
 import time
 
 from prometheus_client import Histogram

@@ -1,7 +1,5 @@
 """Assembles a coordinator's indicators, and serves the monitoring of its edges."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Keeps a coordinator's records of tenants current, and passes their publish rates to its edges."""
 
-from __future__ import annotations
-
 from contracts.link.tenants import RepeatTenantRate, TenantRateSet
 from contracts.tenant_record import KEY_PREFIX, TenantRecords
 from coordinator.services import Peer, Services

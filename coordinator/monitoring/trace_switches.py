@@ -1,7 +1,5 @@
 """Passes the switches of `tbmq.sys.trace` to this coordinator's edges."""
 
-from __future__ import annotations
-
 import logging
 import time
 

@@ -3,8 +3,6 @@
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Places publishes to `$delayed/<seconds>/<topic>` in `tbmq.msg.delayed`."""
 
-from __future__ import annotations
-
 import uuid
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Limits the number and size of delayed messages in the cluster."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import OrderedDict

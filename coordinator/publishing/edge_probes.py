@@ -1,7 +1,5 @@
 """Serves the probe requests of edges."""
 
-from __future__ import annotations
-
 import asyncio
 
 from contracts import probe_record

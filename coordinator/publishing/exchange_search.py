@@ -1,7 +1,5 @@
 """Searches Kafka for the messages of QoS 2 exchanges that were begun but not confirmed."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Mapping
 

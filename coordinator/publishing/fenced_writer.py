@@ -1,7 +1,5 @@
 """Batches the writes that must not take effect after their connection's session has moved."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

@@ -4,8 +4,6 @@ A message's identity is its offset in that topic. Deduplication state and retain
 message that reused one would be acknowledged and then dropped as a duplicate.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 from collections.abc import Iterable, Iterator

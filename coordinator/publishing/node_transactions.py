@@ -4,8 +4,6 @@ An owner requests a lost node's disconnects and then fences the id. The node ini
 requests. So every producer is either fenced, or knows the connections for which it must not write (I5, I8).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress

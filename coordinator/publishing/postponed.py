@@ -3,8 +3,6 @@
 They are unacknowledged meanwhile (I1). A client's later publishes queue behind them (I3); other clients go on (I10).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

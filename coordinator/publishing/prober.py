@@ -1,7 +1,5 @@
 """Sends the coordinator's probes through the router, and prunes pending routes by their answers."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

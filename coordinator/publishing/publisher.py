@@ -7,8 +7,6 @@ of a persistent session (I5). They go to the `FencedWriter`, which has its own p
 (I3), such a message waits for that connection's appends, and later messages follow it until all are committed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -5,8 +5,6 @@ If the message is in Kafka, the client's retransmission gets PUBREC only. Otherw
 of a killed gateway return at once, so those that wait share one search.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Builds the Kafka records of a publish, for the plain and the transactional writer alike."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

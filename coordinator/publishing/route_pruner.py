@@ -1,7 +1,5 @@
 """Writes the fences behind which a coordinator omits routes from its publishes (ADR 2)."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Sequence

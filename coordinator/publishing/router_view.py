@@ -4,8 +4,6 @@ Pure data. A probe goes through every partition of `tbmq.msg.all`, and each is a
 `tbmq.client.subscriptions`. A version counts only when all source partitions have answered with at least that.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Container
 

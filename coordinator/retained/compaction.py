@@ -1,7 +1,5 @@
 """Skips superseded records of `tbmq.msg.retained` at start-up, without decoding them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

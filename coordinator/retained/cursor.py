@@ -1,7 +1,5 @@
 """Finds the copies of one read in the view, a few at a time."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Container, Iterator, Sequence
 from enum import Enum, auto

@@ -3,8 +3,6 @@
 Such a copy would otherwise overtake older values that the router has yet to write, and that the client must get.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

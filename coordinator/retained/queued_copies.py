@@ -1,7 +1,5 @@
 """Appends QoS 1 and 2 copies to a persistent session's log, so that a connection lost after the SUBACK loses none."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

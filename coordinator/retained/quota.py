@@ -1,7 +1,5 @@
 """Decides whether a message may be retained. Every path that stores one asks here; reading the log never does."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

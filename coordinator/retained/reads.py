@@ -1,7 +1,5 @@
 """Serves the retained-message reads of one edge."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Callable

@@ -5,8 +5,6 @@ publish then has no route to it. Its retained record states how far the subscrip
 identifies such subscriptions.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence

@@ -5,8 +5,6 @@ serves the record's node writes at once. Nobody may serve it (the inbox, a stopp
 random delay, unless the log shows the repair first. A duplicate repair is harmless.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

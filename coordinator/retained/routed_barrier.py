@@ -3,8 +3,6 @@
 A probe's answer on a downlink does not prove that, because the router's writes have an order only within a partition.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The coordinator's part of retained messages: the view of `tbmq.msg.retained`, its writer, and reads for edges."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection

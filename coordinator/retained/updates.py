@@ -1,7 +1,5 @@
 """Applies the records of `tbmq.msg.retained`, and the passing of time, to the view."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

@@ -1,7 +1,5 @@
 """Appends repairs to `tbmq.msg.retained`, in the order of the calls."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from contracts import retained_record

@@ -1,7 +1,5 @@
 """An administrator's changes to an offline session. Pure. For a connected client, its node applies them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """An owner's count of the cluster's sessions, for the quotas."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Collection, Mapping

@@ -4,8 +4,6 @@ The fence goes into the edge's uplink. The intake therefore ends the connection 
 before it, and rejects the session changes that follow.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 

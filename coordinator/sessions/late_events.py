@@ -1,7 +1,5 @@
 """Rules for the events of a node that was cut off while its client continued elsewhere. Pure."""
 
-from __future__ import annotations
-
 from contracts.session_event import APPLICATION, ConnectRequested, Subscription
 from contracts.session_record import CONNECTED, SessionRecord
 from contracts.shared_record import is_group

@@ -1,7 +1,5 @@
 """Follows the leases of remote edges in `tbmq.sys.edges`."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

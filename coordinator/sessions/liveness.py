@@ -3,8 +3,6 @@
 It has a thread of its own, because describing a group waits for every broker.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Collection

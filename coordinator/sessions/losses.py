@@ -9,8 +9,6 @@ While Kafka recovers from a failure, an absent node is not found lost, which wou
 The same steps then release only the connections whose clients have connected elsewhere.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor

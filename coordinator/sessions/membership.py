@@ -11,8 +11,6 @@ gw2. It has also seen its own absence and a new coordinator, though, so it trust
 A node that is back with another incarnation needs no such patience: its old process has certainly ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from coordinator.sessions.ownership import Process

@@ -3,8 +3,6 @@
 A killed gateway stays in the owners' group until its session times out. A member that outlasts that is alive.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 

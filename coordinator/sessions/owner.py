@@ -4,15 +4,12 @@ A batch applies events, losses and timers partition by partition, and commits al
 of the owners' group is also a gateway's sign of life (membership.py), so it joins before it accepts a client.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import time
 from collections.abc import Collection
 from dataclasses import replace
-
-from typing_extensions import override
+from typing import override
 
 from contracts.consumer_groups import sessions_group
 from contracts.quotas import WILL_BYTES, QuotaUsage

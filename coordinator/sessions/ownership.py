@@ -23,8 +23,6 @@ persistent session's end.
 It does no I/O and reads no clock, so a new owner continues exactly from the last commit.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator

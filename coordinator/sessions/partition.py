@@ -3,8 +3,6 @@
 The state is the same-numbered partition of `tbmq.client.session` and of `tbmq.sys.app.removed`.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Container, Iterator, Sequence
 from typing import cast

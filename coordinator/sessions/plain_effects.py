@@ -4,8 +4,6 @@ They are durable before the transaction commits. A crash in between repeats them
 could leave routes without a session.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 

@@ -5,8 +5,6 @@ transaction stores it instead, and the client's later messages queue behind it. 
 wait, they could be overtaken.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections import deque
 from itertools import chain, islice

@@ -1,7 +1,5 @@
 """Publishes the presence messages of an owner's batch, behind one barrier (I2) and in the batch's transaction."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from itertools import repeat

@@ -3,8 +3,6 @@
 Other owners' counts are those of their last transaction, so concurrent grants can exceed a limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from contracts.quotas import fits

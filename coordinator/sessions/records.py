@@ -1,7 +1,5 @@
 """The session records of one partition. No I/O."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Iterator, MutableMapping

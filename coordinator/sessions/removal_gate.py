@@ -10,8 +10,6 @@ reasons. The gate notes the end offsets of two logs, and waits for a position in
 The gate compares offsets only and asks nothing of the router, so it depends on no clock and causes no rollover.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Collection, Mapping

@@ -3,8 +3,6 @@
 It is delayed because the client may return, and the router's table may still have the session's routes.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import OrderedDict
 from collections.abc import Container, Iterator

@@ -1,7 +1,5 @@
 """The facade of the session owner and the share dispatcher, which share one view of the live nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

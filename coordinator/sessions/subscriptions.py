@@ -1,7 +1,5 @@
 """The subscriptions of one partition's sessions. No I/O."""
 
-from __future__ import annotations
-
 import logging
 
 from contracts.session_event import Subscription

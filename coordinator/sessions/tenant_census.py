@@ -5,8 +5,6 @@ It writes before its transaction commits, so that a count is usually known every
 Simultaneous CONNECTs at several owners can still exceed a limit, as with the cluster's own quota.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 

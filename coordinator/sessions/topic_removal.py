@@ -4,8 +4,6 @@ Repeating that after a crash is harmless. But a stalled owner may have been repl
 so an old decision is not executed. A deletion that does not happen is scheduled again, and holds up no CONNECT.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Writes the effects of an owner's batch, together with its offsets, in one transaction."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator

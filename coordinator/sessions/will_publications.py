@@ -3,8 +3,6 @@
 A will is written in the transaction that deletes it from the owner's state, so it is published exactly once (I8).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 

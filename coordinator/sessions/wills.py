@@ -7,8 +7,6 @@ In format 3, the session's own record *carries* an ordinary will for as long as 
 each end rewrites that record anyway, so the will needs a record of its own only if it has to wait for its delay.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Writes a dispatcher's decisions without a transaction. Nothing fences them, so they must be repeatable."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial

@@ -7,8 +7,6 @@ Each commit reserves sequence numbers for later appends, and a successor numbers
 therefore takes none of its messages for a duplicate, whatever a former dispatcher still appends.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterable, Sequence

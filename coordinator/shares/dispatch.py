@@ -10,8 +10,6 @@ The group's strategy chooses among online members. The first persistent member t
 `take` receives records in log order. `plan` and `give` return writes; `undo` them if their transaction aborts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 

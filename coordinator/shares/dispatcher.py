@@ -5,14 +5,10 @@ repeated, and its position is committed later. Otherwise both are one transactio
 acknowledgement, so they keep one order.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
-from typing import NamedTuple
-
-from typing_extensions import override
+from typing import NamedTuple, override
 
 from contracts.consumer_groups import shares_group
 from coordinator.background_reads import BackgroundReads

@@ -7,8 +7,6 @@ meanwhile. The group is served directly again once both are used up.
 A queue is a list of offsets. The store's limit can trim their messages, which then come from the log.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

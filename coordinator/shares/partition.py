@@ -1,7 +1,5 @@
 """One dispatched partition of `tbmq.msg.shared`, with its state from `tbmq.msg.shared.state`."""
 
-from __future__ import annotations
-
 import logging
 import secrets
 from collections.abc import Iterable, Sequence

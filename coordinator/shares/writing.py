@@ -1,7 +1,5 @@
 """A dispatcher's decisions as Kafka records, in a transaction or outside one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 

@@ -4,8 +4,6 @@ A fence makes that safe (ADR 2), so the baseline is only an estimate: one above 
 restart of its query, and one below it costs memory until the routes are pruned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The members of each share group. The event loop writes them; other threads read them."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The node that each subscription names. A tombstone has only a key, so this is how its node is found."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

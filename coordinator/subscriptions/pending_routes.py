@@ -14,8 +14,6 @@ A route to one client ends with its subscription. A route to a node stays until 
 there may need it; at worst, the node drops a record.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Answers the queries of edges about the subscription log, and notifies each of its own subscriptions only (I13)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice

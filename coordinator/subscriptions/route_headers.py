@@ -1,7 +1,5 @@
 """The `routes` headers of messages that a thread publishes, behind the barrier of I2."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from concurrent.futures import Future

@@ -4,8 +4,6 @@ A publish waits until the tail has reached the log's end. Every acknowledged sub
 or among the pending routes (I2).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The cluster's subscriptions, built from the records of `tbmq.client.subscriptions`. No I/O."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """The latest tombstones of the subscription log, which session owners check against their offline sessions."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from itertools import islice

@@ -1,7 +1,5 @@
 """The barrier of I2 for a thread: after `catch_up`, every acknowledged subscription change is known."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

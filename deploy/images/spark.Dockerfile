@@ -1,8 +1,8 @@
 # The image of the router and of the sinks: drivers, and on Kubernetes their executors. From the root of the clone:
 #   docker build -f deploy/images/spark.Dockerfile -t sluicemq-spark:0.6.0 .
 # --build-arg DELTA=delta adds the Delta Lake jars.
-ARG PYTHON=python:3.12.12-slim-bookworm
-ARG SPARK=apache/spark:4.2.0
+ARG PYTHON=python:3.14.8-slim-trixie
+ARG SPARK=apache/spark:4.2.1
 
 FROM ${SPARK} AS spark
 
@@ -10,7 +10,7 @@ FROM ${PYTHON} AS java
 # Debian keeps the newest version of a package only, so one that is pinned could not be installed for long.
 # hadolint ignore=DL3008
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends openjdk-17-jre-headless tini procps \
+    && apt-get install --yes --no-install-recommends openjdk-25-jre-headless tini procps \
     && rm -rf /var/lib/apt/lists/*
 
 FROM java AS build

@@ -1,7 +1,5 @@
 """What the components of one edge share."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from contracts.link.port import Link

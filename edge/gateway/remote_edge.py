@@ -1,7 +1,5 @@
 """`sluicemq gateway --role edge`: an edge that reaches a coordinator through its own Kafka topics."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import Callable

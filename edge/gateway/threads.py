@@ -1,19 +1,14 @@
 """Runs calls that may block for as long as a network is down."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import TypeVar
-
-_T = TypeVar("_T")
 
 
-def to_daemon_thread(call: Callable[[], _T]) -> asyncio.Future[_T]:
+def to_daemon_thread[T](call: Callable[[], T]) -> asyncio.Future[T]:
     """As `asyncio.to_thread`, but the process can exit without waiting for the call."""
-    outcome = Future[_T]()
+    outcome = Future[T]()
     outcome.set_running_or_notify_cancel()
 
     def run() -> None:

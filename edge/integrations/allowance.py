@@ -1,7 +1,5 @@
 """How many messages may be diverted before the target must accept one again. No I/O."""
 
-from __future__ import annotations
-
 import math
 
 _FIRST = 8  # what an outage costs if it looks like bad messages

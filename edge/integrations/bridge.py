@@ -1,7 +1,5 @@
 """Exchanges messages with another MQTT broker. Each side's PUBACK waits for the other's."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time
@@ -9,8 +7,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-
-from typing_extensions import override
+from typing import override
 
 from configuration.integrations.bridge import Bridge, Broker
 from contracts.dead_letter import INBOUND, Document

@@ -3,11 +3,8 @@
 It never stops reading: the acknowledgements that free its memory arrive on the same socket as new messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from edge.client_transport import ClientProtocol
 from edge.integrations.errors import ConnectionEndedError, IntegrationError
@@ -21,8 +18,6 @@ from edge.mqtt.events import (
 )
 from edge.mqtt.packets import ConnAck, Connect, Publish, Subscription
 from edge.mqtt.reason_codes import ReasonCode
-
-_Result = TypeVar("_Result")
 
 ANSWER_SECONDS = 60.0
 """How long a broker that still answers pings may take for a CONNACK, a SUBACK or the next PUBACK."""
@@ -66,7 +61,7 @@ class Connection(ClientProtocol):
         if self.ended.done():
             raise self.ended.result() or IntegrationError(f"the connection to {self.name} is closed")
 
-    async def answer(self, future: asyncio.Future[_Result]) -> _Result:
+    async def answer[Result](self, future: asyncio.Future[Result]) -> Result:
         """Wait for the broker; raises `IntegrationError`."""
         await asyncio.wait((future, self.ended), timeout=ANSWER_SECONDS, return_when=asyncio.FIRST_COMPLETED)
         if future.done():

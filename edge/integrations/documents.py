@@ -1,7 +1,5 @@
 """A received message as JSON, for webhooks and dead letters."""
 
-from __future__ import annotations
-
 import secrets
 
 from contracts.dead_letter import Document

@@ -4,8 +4,6 @@ Equal messages are interchangeable, so it does not matter if another publisher's
 passes in its place. That fails if the echo never comes, so expectations last briefly, and for one connection.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from hashlib import blake2b
 

@@ -1,7 +1,5 @@
 """Opens connections, with the logins and certificates that the integrations file names."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections import deque
@@ -11,6 +9,7 @@ from dataclasses import replace
 from configuration.errors import ConfigurationError
 from configuration.integrations.bridge import Broker, BrokerUrl
 from configuration.integrations.values import Tls
+from configuration.tls import client_context
 from edge.integrations.connection import Connection
 from edge.integrations.errors import IntegrationError
 from edge.integrations.websocket import WebSocketClient
@@ -23,7 +22,7 @@ _CONNECT_SECONDS = 10.0
 def tls_context(settings: Tls) -> ssl.SSLContext:
     """A context that verifies the server's certificate and name; raises `ConfigurationError`."""
     try:
-        context = ssl.create_default_context(cadata=_pem(settings))
+        context = client_context(ca_pem=_pem(settings))
     except TextFileError as error:
         raise ConfigurationError(f"{error}.") from None
     except ssl.SSLError:

@@ -5,8 +5,6 @@ IntegrationError           the attempt has failed, and is repeated
 └── RejectedError          no attempt can deliver this message
 """
 
-from __future__ import annotations
-
 from contracts.admin_error import AdminError
 
 

@@ -8,8 +8,6 @@ The active worker is the one that holds an exclusive subscription, on a connecti
 that: the session has one connection at a time, and keeps what is unacknowledged.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from abc import ABC, abstractmethod

@@ -5,8 +5,6 @@ target is *working*: the target has accepted a message that was sent after the l
 nothing is accepted, so nothing is diverted. That proof expires: a success allows only a few diversions (`Allowance`).
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Holds a connection's messages until they are finished, and only then acknowledges them (I20)."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -3,8 +3,6 @@
 A failure to connect and every CONNACK concern the target. Every failure code of a SUBACK concerns its filter.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Builds a webhook's HTTP requests. No I/O, and no message can change a request's structure."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac
@@ -117,7 +115,7 @@ def _template(text: Template | Secret) -> Template:
 def _checked_url(text: str, settings: Webhook) -> httpx.URL:
     try:
         url = httpx.URL(text)
-    except (httpx.InvalidURL, UnicodeError):
+    except httpx.InvalidURL, UnicodeError:
         url = httpx.URL()
     if url.scheme not in ("http", "https") or not url.host or not 0 <= (url.port or 0) <= 0xFFFF:
         raise ConfigurationError("The url is invalid: write http[s]://HOST[:PORT]/PATH.")

@@ -1,7 +1,5 @@
 """Keeps a connection up, and reports while it is not."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

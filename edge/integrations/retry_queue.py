@@ -1,14 +1,11 @@
 """The messages for a target, in order per topic. A suspect's topic is set aside while the others go on. No I/O."""
 
-from __future__ import annotations
-
 import math
 from bisect import insort
 from collections import deque
 from collections.abc import Callable, Reversible
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import Generic, TypeVar
 
 from edge.integrations.policy import RefusalPolicy
 from edge.integrations.refusals import Refusal, Scope
@@ -33,12 +30,11 @@ class Queued:
     """Ahead of a suspect. Unless that is diverted, it is repeated, so that the newest message arrives last."""
 
 
-Item = TypeVar("Item", bound=Queued)
 _NUMBER = attrgetter("number")
 
 
 @dataclass(slots=True)
-class _SetAside(Generic[Item]):
+class _SetAside[Item: Queued]:
     """One topic's messages; the first is the suspect."""
 
     messages: list[Item]
@@ -47,7 +43,7 @@ class _SetAside(Generic[Item]):
     """The one that is ready or in flight."""
 
 
-class RetryQueue(Generic[Item]):
+class RetryQueue[Item: Queued]:
     """Each message that is taken must come back through `accepted`, `refused` or `put_back`."""
 
     def __init__(self, policy: RefusalPolicy) -> None:

@@ -4,8 +4,6 @@ It never uses QoS 2. A restarted worker has forgotten its packet ids, so the bro
 repeat, and discard it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """An integration's connection to its persistent session, through which it also publishes dead letters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -1,7 +1,5 @@
 """Subscribes to a broker, so that a filter which it refuses affects no other."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from typing import NoReturn

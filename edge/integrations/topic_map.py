@@ -1,21 +1,18 @@
 """Which topics cross a bridge in one direction, and their names on the other side. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import lru_cache
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple
 
 from configuration.integrations.bridge import BridgedTopics
 from edge.integrations.errors import RejectedError
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import covers, matches, parse_exclusive, parse_share, validate_topic
 
-_Result = TypeVar("_Result")
 _CACHED_TOPICS, _LONGEST_CACHED = 4_096, 128  # topics and their characters: a few MB at most
 
 
-def cached_by_topic(look_up: Callable[[str], _Result]) -> Callable[[str], _Result]:
+def cached_by_topic[Result](look_up: Callable[[str], Result]) -> Callable[[str], Result]:
     """Remember the results for recent topics, because matching filters one by one is slow."""
     cached = lru_cache(_CACHED_TOPICS)(look_up)
     return lambda topic: (cached if len(topic) <= _LONGEST_CACHED else look_up)(topic)

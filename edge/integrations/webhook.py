@@ -1,7 +1,5 @@
 """Sends messages to an HTTP endpoint. Each topic has one request at a time, which keeps its order."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time
@@ -9,10 +7,9 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from email.utils import mktime_tz, parsedate_tz
 from functools import partial
-from typing import NoReturn
+from typing import NoReturn, override
 
 import httpx
-from typing_extensions import override
 
 from configuration.integrations.bridge import Broker
 from configuration.integrations.webhook import Webhook
@@ -233,6 +230,6 @@ def retry_after(value: str, now: float) -> float:
     """The seconds that a Retry-After header asks for, as a number or a date; 0 if it is invalid."""
     try:
         seconds = mktime_tz(date) - now if (date := parsedate_tz(value)) else float(value)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0
     return min(seconds, MAX_RETRY_AFTER_SECONDS) if seconds > 0 else 0.0

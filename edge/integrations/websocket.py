@@ -1,7 +1,5 @@
 """Carries a client's MQTT connection over WebSocket [MQTT-6.0.0-1]."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import cast
 

@@ -1,7 +1,5 @@
 """The worker's process: it runs the bridges and webhooks of one file, and reports them."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import signal

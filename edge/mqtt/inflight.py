@@ -74,7 +74,7 @@ class InboundFlows:
             return False
         return True
 
-    def inherit(self, earlier: "InboundFlows") -> None:
+    def inherit(self, earlier: InboundFlows) -> None:
         """Add the flows of earlier connections to those of an open one."""
         flows = {key: state for key, state in (earlier._flows or {}).items() if self.get(key) is None}
         self._flows = flows | (self._flows or {})

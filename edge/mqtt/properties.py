@@ -89,7 +89,7 @@ class Properties:
     shared_subscription_available: int | None = None
     """0 when the server does not support shared subscriptions."""
 
-    def changed(self, **values: Any) -> "Properties":
+    def changed(self, **values: Any) -> Properties:
         """A copy with other values. Unlike ``dataclasses.replace``, it spends no time on absent properties."""
         present = self.__dict__ | values
         for name, value in values.items():

@@ -1,7 +1,5 @@
 """Writes credentials as CSV that `identity.imports.credentials_file` reads back."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Imports credentials from CSV, with TBMQ's columns. A column that the file lacks keeps the stored value."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import replace
@@ -174,7 +172,7 @@ def _verifiers(cell: str) -> dict[str, ScramVerifier]:
     invalid = InvalidError("the password hash is not a SCRAM verifier: export it again, or give a password")
     try:
         verifiers = decode_verifiers(cell)
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         raise invalid from None
     for mechanism, verifier in verifiers.items():
         if (

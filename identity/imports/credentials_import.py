@@ -1,7 +1,5 @@
 """An all-or-nothing import of credentials, independent of the file format and of its size."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable

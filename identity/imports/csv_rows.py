@@ -1,7 +1,5 @@
 """Reads CSV as people and spreadsheets save it. Errors never quote a data cell, which may hold a misplaced password."""
 
-from __future__ import annotations
-
 import csv
 import re
 import shlex
@@ -9,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum
 from itertools import chain, islice, zip_longest
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
 from identity.imports.disk_collections import DiskList
@@ -31,7 +29,6 @@ _FREE_TEXT = ("description", "reason")
 _SEPARATORS = ",;\t|"
 _CODE_FENCE = re.compile("`{3,}|~{3,}")
 _BOOLEANS = {"": False, "false": False, "no": False, "0": False, "true": True, "yes": True, "1": True}
-_Choice = TypeVar("_Choice", bound=StrEnum)
 
 # The module's limit applies to the whole process, and to a cell but not to the number of cells.
 csv.field_size_limit(max(csv.field_size_limit(), MAX_ROW_LENGTH))
@@ -117,7 +114,7 @@ def yes_or_no(cell: str, what: str) -> bool:
     return value
 
 
-def one_of(choices: type[_Choice], cell: str, what: str) -> _Choice:
+def one_of[Choice: StrEnum](choices: type[Choice], cell: str, what: str) -> Choice:
     """Parse a choice, ignoring letter case, spaces and punctuation, or raise `InvalidError`."""
     for choice in choices:
         if _fold(choice) == _fold(cell):

@@ -4,40 +4,36 @@ Each is a temporary SQLite database with a cache of 2 MiB. SQLite creates the fi
 once, so it ends with the process. Values are pickled: nothing but this process can have written them.
 """
 
-from __future__ import annotations
-
 import pickle  # nosec B403
 import sqlite3
 import weakref
 from collections.abc import Iterable, Iterator, MutableMapping, Sequence
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from identity.errors import DatabaseUnavailableError
 
-_Value = TypeVar("_Value")
 
-
-class DiskDict(MutableMapping[str, _Value]):
+class DiskDict[Value](MutableMapping[str, Value]):
     """Keeps the order of insertion. A value that is read is a copy: assign it again to change it.
 
     Every method raises `DatabaseUnavailableError` if the temporary file cannot be written.
     """
 
-    def __init__(self, items: Iterable[tuple[str, _Value]] = ()) -> None:
+    def __init__(self, items: Iterable[tuple[str, Value]] = ()) -> None:
         self._connection = sqlite3.connect("", check_same_thread=False)
         weakref.finalize(self, self._connection.close)
         self._run("PRAGMA journal_mode = OFF")
         self._run("CREATE TABLE item (key TEXT UNIQUE, value BLOB)")
         self.update(items)
 
-    def __getitem__(self, key: str) -> _Value:
+    def __getitem__(self, key: str) -> Value:
         row = self._run("SELECT value FROM item WHERE key = ?", key).fetchone()
         if row is None:
             raise KeyError(key)
-        value: _Value = pickle.loads(row[0])  # noqa: S301 # nosec B301
+        value: Value = pickle.loads(row[0])  # noqa: S301 # nosec B301
         return value
 
-    def __setitem__(self, key: str, value: _Value) -> None:
+    def __setitem__(self, key: str, value: Value) -> None:
         upsert = "INSERT INTO item VALUES (?, ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value"
         self._run(upsert, key, pickle.dumps(value))
 
@@ -64,19 +60,19 @@ class DiskDict(MutableMapping[str, _Value]):
             ) from None
 
 
-class DiskList(Sequence[_Value]):
+class DiskList[Value](Sequence[Value]):
     """A list that only grows. It equals a `list` with the same items."""
 
     def __init__(self) -> None:
-        self._items: DiskDict[_Value] = DiskDict()
+        self._items: DiskDict[Value] = DiskDict()
         self._length = 0
 
-    def append(self, value: _Value) -> None:
+    def append(self, value: Value) -> None:
         """Add an item at the end."""
         self._items[str(self._length)] = value
         self._length += 1
 
-    def __iadd__(self, values: Iterable[_Value]) -> Self:
+    def __iadd__(self, values: Iterable[Value]) -> Self:
         for value in values:
             self.append(value)
         return self

@@ -1,7 +1,5 @@
 """What an import changes, and where it grants more than is stored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice

@@ -1,7 +1,5 @@
 """Imports access rules from CSV: `Credentials`, `Action`, and one of `Pattern`, `Filter` and `Deny` per row."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reversible escaping of values that a spreadsheet would evaluate, split or round, or an import would reject."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import quote, unquote
 

@@ -1,7 +1,5 @@
 """Accepts clients that present no user name and no password, with the rules of the credentials `ANONYMOUS`."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Protocol
 

@@ -4,8 +4,6 @@ The pool size limits concurrent password checks, and a queued check is cancelled
 queue causes temporary failures, which bounds the cost of a flood of wrong passwords.
 """
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 

@@ -3,15 +3,14 @@
 httpx ignores the environment, so a stray proxy variable or .netrc has no effect. Never logs request headers or bodies.
 """
 
-from __future__ import annotations
-
 import asyncio
-import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 import httpx
+
+from configuration.tls import client_context
 
 
 class HttpServiceError(Exception):
@@ -53,7 +52,7 @@ class BoundedHttp:
         self._max_body = max_body
         self._timeout = timeout
         self._client = httpx.AsyncClient(
-            verify=ssl.create_default_context(cafile=None if ca_file is None else str(ca_file)),
+            verify=client_context(ca_file),
             timeout=timeout,
             limits=httpx.Limits(max_connections=max_connections, max_keepalive_connections=max_connections),
             # A compressed body could expand beyond the size limit.
@@ -79,7 +78,7 @@ class BoundedHttp:
                     return HttpResponse(response.status_code, await self._read(response))
                 finally:
                     await response.aclose()
-        except (TimeoutError, httpx.TimeoutException):
+        except TimeoutError, httpx.TimeoutException:
             raise HttpServiceError("the request timed out") from None
         except httpx.HTTPError as error:
             # Transport errors may include addresses, but no headers or bodies.

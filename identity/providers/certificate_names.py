@@ -4,8 +4,6 @@ TLS has already verified the chain. As a safeguard against being passed the unve
 any certificate, this checks that each certificate is signed by the next.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
@@ -30,13 +28,11 @@ class ChainNames:
     """All common names, leaf first; certificates without one are skipped."""
 
 
-def names_along(chain: Sequence[bytes], *, with_issuer: bool = False) -> ChainNames:
+def names_along(chain: Sequence[bytes]) -> ChainNames:
     """The common names of a DER chain.
 
     Args:
         chain: The leaf certificate, followed by its issuers.
-        with_issuer: Also include the last certificate's issuer name. Safe only if TLS verified that issuer without
-            exposing its certificate (Python before 3.13).
 
     Raises:
         CertificateError: The chain is invalid, or a certificate has several common names.
@@ -45,12 +41,9 @@ def names_along(chain: Sequence[bytes], *, with_issuer: bool = False) -> ChainNa
     for certificate, issuer in pairwise(certificates):
         try:
             certificate.verify_directly_issued_by(issuer)
-        except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+        except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
             raise CertificateError("a certificate of the chain is not signed by the next one") from None
     names = [_common_name(certificate.subject) for certificate in certificates]
-    last = certificates[-1]
-    if with_issuer and last.issuer != last.subject:
-        names.append(_common_name(last.issuer))
     return ChainNames(names[0], tuple(name for name in names if name is not None))
 
 
@@ -59,7 +52,7 @@ def _load(chain: Sequence[bytes]) -> list[Certificate]:
         raise CertificateError(f"a chain must have 1 to {_MAX_CHAIN} certificates")
     try:
         return [load_der_x509_certificate(each) for each in chain]
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise CertificateError("a certificate cannot be read") from None
 
 

@@ -4,8 +4,6 @@ TLS is verified, concurrency is bounded, and the timeout includes queueing. If t
 or passed to the next provider; nothing else is blocked.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping
@@ -60,7 +58,7 @@ class HttpProvider:
         """Call the service and return its decision."""
         try:
             values = self._values(attempt)
-        except (CertificateError, UnicodeDecodeError):
+        except CertificateError, UnicodeDecodeError:
             return Skipped("the password or certificate name cannot be sent to the service as text")
         body = json.dumps(_filled(self._call.body, values)).encode()
         try:
@@ -157,7 +155,7 @@ def _filled(body: Any, values: Mapping[str, str | None]) -> Any:
 def _object_in(body: bytes) -> Mapping[str, Any]:
     try:
         document = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise HttpServiceError("the response is not JSON") from None
     if not isinstance(document, dict):
         raise HttpServiceError("the response is not a JSON object")

@@ -1,7 +1,5 @@
 """The settings of the HTTP service, `SLUICEMQ_AUTH_HTTP_…`."""
 
-from __future__ import annotations
-
 import json
 from typing import Self
 

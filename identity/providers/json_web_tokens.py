@@ -3,8 +3,6 @@
 A password that is not a JWT goes to the next provider; an invalid JWT rejects the client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The settings of JSON Web Tokens, `SLUICEMQ_AUTH_JWT_…`."""
 
-from __future__ import annotations
-
 from typing import Self
 
 from pydantic import model_validator

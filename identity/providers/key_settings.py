@@ -1,7 +1,5 @@
 """Builds the source of verification keys that the settings of signed tokens name."""
 
-from __future__ import annotations
-
 from configuration.sections.authentication import SignedTokens
 from identity.providers.bounded_http import BoundedHttp
 from identity.providers.remote_keys import RemoteKeys

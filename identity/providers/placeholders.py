@@ -3,8 +3,6 @@
 Substituted values are not scanned again, so `${username}` inside a client id stays literal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 

@@ -4,8 +4,6 @@ Unauthenticated clients control key ids, so fetches, successful or not, are at l
 with known keys wait for a fetch only if the cache is too stale to trust.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -169,7 +167,7 @@ def parse_key_set(body: bytes) -> tuple[PublicKey, ...]:
     """
     try:
         entries = list(json.loads(body)["keys"])
-    except (ValueError, RecursionError, TypeError, KeyError):
+    except ValueError, RecursionError, TypeError, KeyError:
         raise ValueError("the response is not a JSON Web Key Set") from None
     keys = tuple(key for entry in entries if (key := _public_key(entry)) is not None)
     if not keys:
@@ -185,7 +183,7 @@ def _public_key(entry: Any) -> PublicKey | None:
         return None
     try:
         key = jwt.PyJWK(entry)
-    except (jwt.PyJWTError, ValueError, TypeError):
+    except jwt.PyJWTError, ValueError, TypeError:
         return None
     if isinstance(key.key, rsa.RSAPublicKey) and key.key.key_size < MIN_RSA_BITS:
         return None

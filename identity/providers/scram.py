@@ -4,16 +4,13 @@ scramp runs the exchange; this module looks up keys and prevents user enumeratio
 and a salt derived from a secret, stable across attempts and gateways, and fails at the same step as a wrong password.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import secrets
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, override
 
 from scramp import ScramException, ScramMechanism
-from typing_extensions import override
 
 from identity.answers import Answer, Failure, Skipped
 from identity.attempt import ConnectAttempt

@@ -1,7 +1,5 @@
 """The settings of SCRAM, `SLUICEMQ_AUTH_SCRAM_…`."""
 
-from __future__ import annotations
-
 from typing import Self
 
 from pydantic import model_validator

@@ -4,8 +4,6 @@ A token's header is untrusted, so it can only select among the configured algori
 a public key never allows HMAC and a secret allows only HMAC. `none` is never allowed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 
@@ -96,7 +94,7 @@ def public_key(pem: bytes, algorithms: Sequence[str]) -> FixedKey:
     """
     try:
         key = load_pem_public_key(pem)
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise ValueError("expected a public key in PEM format (-----BEGIN PUBLIC KEY-----)") from None
     if isinstance(key, rsa.RSAPublicKey):
         if key.key_size < MIN_RSA_BITS:

@@ -3,8 +3,6 @@
 The source is trusted but may be misconfigured, so every value is validated. Callers prefix errors with the source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 The configuration, never the token, determines the checks, keys and allowed algorithms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -36,7 +34,7 @@ def header_of(token: bytes) -> Mapping[str, Any] | None:
     """The unverified header; None if this is not a JWT."""
     try:
         header: Mapping[str, Any] = jwt.get_unverified_header(token)
-    except (jwt.PyJWTError, ValueError, RecursionError):
+    except jwt.PyJWTError, ValueError, RecursionError:
         return None
     return header
 

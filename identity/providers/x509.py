@@ -4,11 +4,8 @@ The listener has verified the chain against its CAs. Credentials decide which cl
 permissions, by matching the name of the leaf or an issuer, exactly or by pattern.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
-import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -20,9 +17,6 @@ from identity.patterns import check_pattern, matches
 from identity.providers.certificate_names import CertificateError, names_along
 
 _log = logging.getLogger(__name__)
-
-HAS_FULL_CHAIN = sys.version_info >= (3, 13)
-"""Whether `ssl` exposes the whole verified chain, not only the leaf."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,23 +44,15 @@ class X509Provider:
 
     name = "x509"
 
-    def __init__(
-        self,
-        lookup: X509Lookup,
-        *,
-        client_id_is_name: bool = False,
-        has_full_chain: bool = HAS_FULL_CHAIN,
-    ) -> None:
+    def __init__(self, lookup: X509Lookup, *, client_id_is_name: bool = False) -> None:
         """Create the provider without querying the database.
 
         Args:
             lookup: The stored credentials, cached until their revision changes.
             client_id_is_name: Require the client id to equal the leaf's common name, to prevent session hijacking.
-            has_full_chain: Whether attempts carry the whole chain. If not, the last issuer name is matched too.
         """
         self._lookup = lookup
         self._client_id_is_name = client_id_is_name
-        self._with_issuer = not has_full_chain
         self._known: _CredentialsIndex | None = None
         self._reading = asyncio.Lock()
 
@@ -75,7 +61,7 @@ class X509Provider:
         if not attempt.certificates:
             return Skipped("the client has no certificate")
         try:
-            names = names_along(attempt.certificates, with_issuer=self._with_issuer)
+            names = names_along(attempt.certificates)
             credentials = (await self._current()).find(names.all)
         except CertificateError as error:
             return Failure(str(error))

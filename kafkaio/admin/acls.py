@@ -3,8 +3,6 @@
 Only an explicit denial counts as missing: a check that times out proves nothing.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Read-only queries for partitions, disk usage and consumer groups, for the status command and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -60,7 +58,7 @@ class Inspector(TopicAdmin):
         """Those of the running brokers, with these partitions or all. Empty if the cluster does not tell."""
         try:
             brokers = self._call(lambda client: client.describe_log_dirs(partitions), RETRY_SECONDS)
-        except (UnsupportedRequestError, KafkaAccessError):
+        except UnsupportedRequestError, KafkaAccessError:
             return []
         found = []
         for broker in brokers:

@@ -1,11 +1,8 @@
 """The OAuth client credentials grant, for kafka-python; librdkafka and Java fetch their own tokens."""
 
-from __future__ import annotations
-
-import ssl
-
 import httpx
 
+from configuration.tls import client_context
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 from sluicemq.kafka.security import OAuthLogin
 
@@ -26,7 +23,7 @@ def fetch_token(login: OAuthLogin) -> str:
             data=form,
             auth=(login.client_id, login.client_secret),
             timeout=_TIMEOUT,
-            verify=ssl.create_default_context(),
+            verify=client_context(),
         )
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         if "CERTIFICATE_VERIFY_FAILED" in str(error):
@@ -40,7 +37,7 @@ def fetch_token(login: OAuthLogin) -> str:
         raise KafkaNotReadyError(f"The OAuth token endpoint is unavailable (HTTP {response.status_code}).")
     try:
         return str(response.json()["access_token"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise KafkaAccessError(
             f"The OAuth token endpoint issued no token for client {login.client_id!r} (HTTP {response.status_code}): "
             "check the client id, secret and scope."

@@ -1,7 +1,5 @@
 """kafka-python's admin client, which has the requests that librdkafka lacks, such as partition reassignment."""
 
-from __future__ import annotations
-
 import logging
 import socket
 import ssl
@@ -57,7 +55,7 @@ def new_python_admin(kafka: Kafka, seconds: float) -> KafkaAdminClient:
                 kafka_client=new_network,
                 **arguments,
             )
-        except (KafkaError, OSError, ValueError):
+        except KafkaError, OSError, ValueError:
             while networks:  # a failed constructor leaves its I/O thread running
                 networks.pop().close()
     raise KafkaNotReadyError(f"No Kafka answers at {connection}: check the address and that it runs.")

@@ -1,7 +1,5 @@
 """Inspects, reconfigures, reassigns and deletes topics, with kafka-python. `kafkaio.topics` creates them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -152,7 +150,7 @@ class TopicAdmin:
 
     def creation_errors(self, topics: Sequence[KafkaTopic]) -> list[str | None]:
         """For each topic, why the cluster would refuse it, or None. Nothing is created."""
-        return list(map(_creation_error, topics, self._try_creating(topics, -1)))
+        return list(map(_creation_error, topics, self._try_creating(topics, -1), strict=True))
 
     def _try_creating(self, topics: Sequence[KafkaTopic], replication: int) -> list[dict[str, Any]]:
         def request(client: KafkaAdminClient) -> list[dict[str, Any]]:

@@ -1,7 +1,5 @@
 """The partitions of one group member, each loading or loaded. For the polling thread only."""
 
-from __future__ import annotations
-
 import logging
 import math
 import threading
@@ -10,7 +8,6 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Generic
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
@@ -19,7 +16,7 @@ from kafkaio.clients import new_consumer
 from kafkaio.destinations import DestinationLostError
 from kafkaio.groups.members import committed_offsets
 from kafkaio.groups.positions import Positions
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State, Takeover, Write
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, PartitionState, Takeover, Write
 from kafkaio.groups.stalls import Stalls
 from kafkaio.groups.writers import Writers
 from kafkaio.offsets import Offsets
@@ -41,7 +38,7 @@ _COMMITTED = 5.0  # seconds for the group's offset; the member's other loads wai
 
 
 @dataclass
-class _Slot(Generic[State]):
+class _Slot[State: PartitionState]:
     """One attempt to own a partition; a reload replaces it."""
 
     cancelled: threading.Event = field(default_factory=threading.Event)
@@ -73,7 +70,7 @@ class _Loaders:
             self.lookup.close()
 
 
-class Assignment(Generic[State]):
+class Assignment[State: PartitionState]:
     """Loads partitions in the background, and fetches each from where its state ends."""
 
     def __init__(self, spec: GroupSpec, role: GroupRole[State], consumer: Consumer, stalls: Stalls) -> None:

@@ -1,7 +1,5 @@
 """Queries about a consumer group: its members and its offsets."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

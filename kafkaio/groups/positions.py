@@ -4,8 +4,6 @@ Kafka deletes a group's offsets when it has been empty for `offsets.retention.mi
 transaction of its offset, and is read only if that offset is gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

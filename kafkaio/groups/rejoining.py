@@ -4,8 +4,6 @@ Each connection finds the network again at its own next attempt. The first would
 members serve well, and that it could neither read nor write until the last.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

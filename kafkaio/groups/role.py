@@ -1,13 +1,11 @@
 """What a `GroupWorker` needs from the component that it runs, and what it provides."""
 
-from __future__ import annotations
-
 import logging
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from confluent_kafka import Message, TopicPartition
 
@@ -55,9 +53,6 @@ class PartitionState(Protocol):
     @property
     def next_offset(self) -> int:
         """The first record that has not been processed."""
-
-
-State = TypeVar("State", bound=PartitionState)
 
 
 @dataclass(frozen=True)
@@ -112,7 +107,7 @@ Commit = Callable[[Sequence[TopicPartition], Write, set[int]], None]
 """Takes the offsets, what to write, and the set of partitions to reload after a failure."""
 
 
-class GroupBatch(Generic[State]):
+class GroupBatch[State: PartitionState]:
     """The loaded partitions and their new records, both by partition number."""
 
     def __init__(
@@ -144,7 +139,7 @@ class GroupBatch(Generic[State]):
         self.progressed_at = time.monotonic()
 
 
-class GroupRole(ABC, Generic[State]):
+class GroupRole[State: PartitionState](ABC):
     """The work of a group member. After a failure, state is reloaded from Kafka and never repaired."""
 
     @abstractmethod
@@ -159,11 +154,11 @@ class GroupRole(ABC, Generic[State]):
     def idle_seconds(self, states: Collection[State]) -> float:
         """How long the next poll may wait for a record. Must not block."""
 
-    def hand_over(self, batch: GroupBatch[State]) -> None:
+    def hand_over(self, batch: GroupBatch[State]) -> None:  # noqa: B027 - optional
         """Commit what is outstanding, before the member stops or gives up partitions.
 
         It is called like `process`, with no records. It must not raise, but may fail the next batch.
         """
 
-    def rebalanced(self, *, is_lost: bool) -> None:
+    def rebalanced(self, *, is_lost: bool) -> None:  # noqa: B027 - optional
         """The group changed; `is_lost` if this member's session expired. Must not block."""

@@ -1,7 +1,5 @@
 """Tracks why a group member is not working, and since when (I16)."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterable

@@ -14,8 +14,6 @@ rejoin with new member ids. The instance id lets the new coordinator hand each i
 waiting for the old ids to expire and then rebalancing.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import threading
@@ -23,7 +21,6 @@ import time
 import uuid
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing, suppress
-from typing import Generic
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
@@ -32,7 +29,7 @@ from kafkaio.clients import group_settings, new_consumer
 from kafkaio.gaps import deleted_unread, may_be_gap
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.rejoining import await_recovery
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, PartitionState
 from kafkaio.groups.stalls import Stalls
 from kafkaio.metadata_requests import request_leaders
 from kafkaio.offsets import Offsets
@@ -76,7 +73,7 @@ class _CutOffError(KafkaNotReadyError):
     """See `GroupSpec.is_cut_off`."""
 
 
-class GroupWorker(Generic[State]):
+class GroupWorker[State: PartitionState]:
     """Runs a role as a member of a consumer group, and rejoins after any failure."""
 
     def __init__(
@@ -145,7 +142,7 @@ def _may_keep_instance(error: Exception) -> bool:
     return is_fenced or isinstance(error, _JoinTimeoutError)
 
 
-class _Member(Generic[State]):
+class _Member[State: PartitionState]:
     """The life of one consumer."""
 
     def __init__(

@@ -4,8 +4,6 @@ One is enough: each transaction commits the group's offsets, which Kafka rejects
 partition, and the next owner's load waits for offsets that are not committed yet.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection
 from concurrent.futures import CancelledError

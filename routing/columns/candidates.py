@@ -4,8 +4,6 @@ Typical systems have a few shapes of moderate depth. Each gets its own expressio
 others share one generic expression over a literal array of shapes: interpreted and slower, but with few bytes each.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Stops a task at a fence that requires a newer route table than it has (ADR 2)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyspark.sql import Column

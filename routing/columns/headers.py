@@ -4,8 +4,6 @@ The contracts fix their positions (`routes` is last, a probe's `node` first), be
 disable code generation for their operator. Only `qos` can be anywhere; it is looked up by name, if a route needs it.
 """
 
-from __future__ import annotations
-
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 

@@ -1,7 +1,5 @@
 """Compares a record's position with offsets that differ in each generation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyspark.sql import Column

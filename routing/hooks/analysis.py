@@ -3,8 +3,6 @@
 Hooks are analyzed with ANSI mode off, so casting a malformed payload yields null instead of failing the hook.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager

@@ -4,8 +4,6 @@ No list of the functions that can throw is complete, so every expression runs in
 compiler builds that class when hooks are first used; a deployment needs neither a JDK nor another jar.
 """
 
-from __future__ import annotations
-
 import zipfile
 from functools import lru_cache
 from importlib import resources

@@ -3,8 +3,6 @@
 It writes nothing to Kafka. Its result is a JSON file with `error`, or with `messages` and `warnings`.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

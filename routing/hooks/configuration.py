@@ -1,7 +1,5 @@
 """The hooks' configuration: a TOML file, read and checked before the router starts (docs/hooks.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

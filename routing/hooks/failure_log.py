@@ -1,7 +1,5 @@
 """Follows the reports that tasks write when a hook fails, for the driver's log, metrics and status."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

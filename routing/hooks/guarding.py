@@ -6,8 +6,6 @@ break ordering and the drain barrier; a nondeterministic expression would change
 routed again after a crash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pyspark.sql import DataFrame

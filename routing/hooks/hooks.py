@@ -1,7 +1,5 @@
 """The configured hooks, as `route` applies them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ A hook may change `topic`, `payload` and `user_properties`; the other columns ar
 values. `_record` holds the input record and must pass through unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pyspark.sql import Column, DataFrame

@@ -1,7 +1,5 @@
 """The rows by which a task reports that a hook has failed (contracts.hook_failure_record)."""
 
-from __future__ import annotations
-
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 

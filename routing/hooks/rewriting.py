@@ -4,8 +4,6 @@ Each computed column becomes an attempt. Its failure counts only where a filter,
 so `CASE WHEN … THEN parsed END` is as safe as if the column had been written there.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection, Iterator
 from functools import reduce

@@ -5,8 +5,6 @@ for each rule that it matches, so one task writes it and its derived messages in
 messages, so they cannot loop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Transformations: steps applied to every message before routing."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Callable, Collection, Mapping
 from typing import Any

@@ -4,8 +4,6 @@ A real-time task tells the driver nothing before it ends, so counting in the que
 message. A trial is a small batch job beside the query instead, and runs only while somebody asks.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections import deque

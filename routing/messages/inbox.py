@@ -1,7 +1,5 @@
 """What both writers of `tbmq.msg.inbox` ask Kafka before they publish."""
 
-from __future__ import annotations
-
 from contracts.kafka_topics import KafkaTopics
 from contracts.record_sizes import packet_limit
 from kafkaio import Kafka

@@ -1,9 +1,7 @@
 """Decodes records of `tbmq.msg.all` into rows of sluicemq.formats.message_table, matching `read_messages`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from contracts.publish_record import decode_routes
 from kafkaio import Message
@@ -15,7 +13,6 @@ from sluicemq.formats.message_table import HIGHEST_AT_MS, PROBE_KEY
 from sluicemq.formats.positions import record_time
 
 _UINT32 = 0xFFFF_FFFF
-_Value = TypeVar("_Value")
 
 
 def message_rows(log: RouteLog, partition: int, start: int, end: int) -> Iterator[dict[str, Any]]:
@@ -75,7 +72,7 @@ def _routes(headers: list[tuple[str, bytes | None]]) -> list[dict[str, str]] | N
     return None if hits is None else [{"filter": x.filter, "kind": x.kind, "node": x.node} for x in hits]
 
 
-def _readable(read: Callable[..., _Value], *arguments: Any) -> _Value | None:
+def _readable[Value](read: Callable[..., Value], *arguments: Any) -> Value | None:
     """The decoded value; None if it is malformed."""
     try:
         return read(*arguments)

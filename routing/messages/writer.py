@@ -1,7 +1,5 @@
 """The writer of `mqtt_messages`. Rows pass through Python; publishing.py does the same natively."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 `sluicemq submit replay` runs it with spark-submit.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import logging

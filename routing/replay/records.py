@@ -1,7 +1,5 @@
 """Reads a range of messages for `route()`, from `tbmq.msg.all` or its archive."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

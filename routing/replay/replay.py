@@ -6,8 +6,6 @@ table = replay.table(add=[{"client_id": "new", "filter": "city/+", "node": "gw1"
 replay.explain(records, table).show()
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

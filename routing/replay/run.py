@@ -5,8 +5,6 @@ Kafka is a checkpointed available-now query with bounded batches. A replay from 
 files must be sorted; a restart writes it all again, and consumers drop the duplicates by id.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterable, Mapping

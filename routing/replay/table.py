@@ -1,7 +1,5 @@
 """A replay's subscription table: fixed at a point in time, with optional what-if changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any

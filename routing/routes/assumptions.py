@@ -4,8 +4,6 @@ An addition is treated as a record after the end of the log, and a removal as a 
 by the same code as any other.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

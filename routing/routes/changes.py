@@ -4,8 +4,6 @@ Arrow parses the values in bulk. Only if that fails are they decoded individuall
 count as tombstones: compaction removes their key's earlier records, and the table must not depend on when it runs.
 """
 
-from __future__ import annotations
-
 import io
 
 import pyarrow as pa  # type: ignore[import-untyped]
@@ -171,7 +169,7 @@ def _parse_one_by_one(records: list[tuple[bytes, bytes]]) -> tuple[pa.Table, int
             pa.array(list(texts.values()), pa.string())
             # Only QoS > 0 matters here, and the raw number could overflow the column.
             rows.append({**texts, "qos": int(record.qos > 0)})
-        except (RecordError, UnicodeEncodeError):
+        except RecordError, UnicodeEncodeError:
             unreadable += 1
             rows.append({})
     return pa.Table.from_pylist(rows, schema=_FIELDS), unreadable

@@ -1,7 +1,5 @@
 """One Kafka topic as the router reads it, with Kafka's errors turned into `RouteTableError`."""
 
-from __future__ import annotations
-
 import functools
 import time
 from collections.abc import Iterator

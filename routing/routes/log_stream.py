@@ -1,7 +1,5 @@
 """The offsets of a Python data source that streams one Kafka topic."""
 
-from __future__ import annotations
-
 from abc import ABC
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ and an application's own and shared-subscription topics before it may subscribe.
 its topic, or its target is gone. Topic metadata can lag, so the listing is retried, but only for new targets.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Collection, Iterator

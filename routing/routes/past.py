@@ -12,12 +12,9 @@ conditions rules that out:
 Otherwise the read fails, unless the caller accepts an incomplete table.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TypeVar
 
 import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
@@ -32,7 +29,6 @@ from routing.routes.partition import route_rows
 from routing.routes.snapshot import STREAM_ROWS
 from routing.routes.table import empty_state, merge
 
-_Reading = TypeVar("_Reading")
 LAG_SETTING = "min.compaction.lag.ms"
 
 
@@ -99,7 +95,7 @@ class PastPartition:
             found[message.key() or b""] = (message.offset() or 0, message.value(), message.timestamp()[1])
         return found
 
-    def _proved(self, read: Callable[[int], _Reading]) -> _Reading:
+    def _proved[Reading](self, read: Callable[[int], Reading]) -> Reading:
         """Call `read` and verify that its result is complete.
 
         Raises:

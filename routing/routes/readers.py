@@ -1,7 +1,5 @@
 """The readers of `mqtt_routes` for past tables and for changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

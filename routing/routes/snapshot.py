@@ -4,8 +4,6 @@ If a snapshot is missing, unreadable, too old or from another Kafka topic, the p
 Snapshots are memory-mapped, so all readers on a host share their pages.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os
@@ -84,7 +82,7 @@ def load(directory: Path, source: Source) -> Snapshot | None:
             frozenset(meta["news"]),
             saved_at,
         )
-    except (OSError, ValueError, KeyError, TypeError):  # pyarrow's errors are among them
+    except OSError, ValueError, KeyError, TypeError:  # pyarrow's errors are among them
         return None
 
 

@@ -4,8 +4,6 @@ Pure functions on columns, no row is ever a Python object. A *state* holds the r
 route table wants each (route key, kind, node) once, so the state marks one row of each as `first`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import pyarrow as pa  # type: ignore[import-untyped]

@@ -1,7 +1,5 @@
 """Rows of the tables `subscriptions` and `changes`: a record of the subscription log each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reads checkpoint folders: the commits of a running query, and the position that release 9f661f1 kept on disk."""
 
-from __future__ import annotations
-
 import json
 import logging
 from pathlib import Path
@@ -22,7 +20,7 @@ def committed_offsets(checkpoint: Path, topic: str) -> SourceOffsets:
     try:
         offsets = json.loads(file.read_text().splitlines()[-1])[topic]
         return {int(partition): int(offset) for partition, offset in offsets.items()}
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError:
         _log.warning("%s has no readable offsets of %s; using the start of its generation", file, topic)
         return {}
 
@@ -50,5 +48,5 @@ def position_on_disk(folder: Path, topic: str) -> Position | None:
 def _quarantine(file: Path) -> frozenset[str]:
     try:
         return frozenset(map(str, json.loads(file.read_bytes())))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return frozenset()  # it only saves one failed query

@@ -1,7 +1,5 @@
 """The router's health checks. None of them blocks or calls the JVM."""
 
-from __future__ import annotations
-
 import time
 
 from contracts.sizing import ROUTES_PER_DEVICE, devices_for_heap

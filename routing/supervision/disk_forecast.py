@@ -1,7 +1,5 @@
 """When one of Kafka's log directories will be full, from the sizes of its partitions over time. No I/O."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Mapping

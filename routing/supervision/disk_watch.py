@@ -1,7 +1,5 @@
 """Samples Kafka's disks for the status and the metrics. A router does it, because a cluster has few of those."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

@@ -5,8 +5,6 @@ may then be delivered: a topic has returned, a limit was raised, a hook was repa
 position passes it, on the router that stores that position.
 """
 
-from __future__ import annotations
-
 import threading
 from array import array
 from bisect import bisect_left

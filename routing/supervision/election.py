@@ -14,8 +14,6 @@ is stalled there are none, so nobody is suspected. A slow Kafka returns them in 
 `SILENT_TICKS` separate bursts, which are at least a round trip apart (I17).
 """
 
-from __future__ import annotations
-
 import uuid
 from dataclasses import dataclass
 

@@ -30,8 +30,6 @@ it returns, the next generation starts at those offsets and, up to S, writes to 
 Nothing above requires n and n+1 to run in one process, so the same argument covers a standby that takes over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Writes this router's heartbeats to `tbmq.sys.router`, and feeds those of all routers to the election."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

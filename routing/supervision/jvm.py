@@ -1,7 +1,5 @@
 """The driver's JVM as a process: its resources, and whether it responds."""
 
-from __future__ import annotations
-
 import math
 import time
 

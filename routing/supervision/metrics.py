@@ -1,7 +1,5 @@
 """The metrics of a router's driver. Latency and backlog are measured by the coordinators' probes."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator

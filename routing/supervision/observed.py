@@ -1,7 +1,5 @@
 """What runs beside the supervisor in the driver: metrics, probes, the watchdog and the state record."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -4,8 +4,6 @@ The successor starts at proven offsets, so the predecessor may stop at any time 
 both run, every message is routed and read twice. So they overlap only as long as that shortens the clients' wait.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Decides where the next query starts and which target topics it skips, and stores the position."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import secrets

@@ -4,8 +4,6 @@ One message can keep a task writing there for minutes, while no marker is answer
 alone do not tell, because coordinators write to the same topics.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import closing
 from typing import Any

@@ -1,7 +1,5 @@
 """What the router needs from Spark: the Kafka connector, and a task slot for each partition."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

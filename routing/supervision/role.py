@@ -7,8 +7,6 @@ Every router starts a real generation at once. A lone one therefore waits for no
 its code and loaded the table before it becomes the standby.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import threading

@@ -1,7 +1,5 @@
 """The router's position, its generation numbers and the announced removals of targets, in `tbmq.sys.router`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from contracts import typed_json

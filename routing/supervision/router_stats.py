@@ -3,8 +3,6 @@
 The supervisor writes the fields without a lock, so another thread may read some of them before others have changed.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time
@@ -123,5 +121,5 @@ class RouterStats:
         try:
             ends = json.loads(progress.sources[0].endOffset)[topic]
             self.routed = {int(partition): int(offset) for partition, offset in ends.items()}
-        except (AttributeError, IndexError, KeyError, TypeError, ValueError):
+        except AttributeError, IndexError, KeyError, TypeError, ValueError:
             return  # nothing yet

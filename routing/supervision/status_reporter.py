@@ -1,7 +1,5 @@
 """Reports a router's state, every few seconds and after each change. Failover does not depend on these records."""
 
-from __future__ import annotations
-
 import os
 import socket
 import uuid

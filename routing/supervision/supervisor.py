@@ -13,8 +13,6 @@ a damaged or foreign position          → exit
 a stall, or any other failure          → restart, a few times
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import logging

@@ -3,8 +3,6 @@
 This runs in the driver and not as a Spark job, because real-time mode occupies all task slots permanently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

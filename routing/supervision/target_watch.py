@@ -4,8 +4,6 @@ A *missing* topic does not exist. Its messages are dropped, but it must get all 
 An *unavailable* topic has a partition without a leader or with too few in-sync replicas. It must get all its messages.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Mapping, Set

@@ -1,7 +1,5 @@
 """Finds a transaction that stays open in a topic that other programs may write. Readers cannot pass it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 

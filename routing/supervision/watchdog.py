@@ -5,8 +5,6 @@ markers, they are not answered, no downlink grows, and it writes to no queue. A 
 does not answer either, but it keeps writing. Nor does one behind an open transaction, which no restart would end.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import threading

@@ -1,7 +1,5 @@
 """Candidates: one row for each (message, filter that may have a route)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

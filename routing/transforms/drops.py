@@ -1,7 +1,5 @@
 """How the plan drops addressed records: silently, or with a report (contracts.drop_record)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pyspark.sql import Column, DataFrame

@@ -1,7 +1,5 @@
 """Explains who would receive a message and why, using the router's own join."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyspark.sql import Column, DataFrame

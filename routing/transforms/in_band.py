@@ -1,7 +1,5 @@
 """Removes in-band routes from records for a replay."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pyspark.sql import DataFrame

@@ -1,7 +1,5 @@
 """Keeps a new generation from answering the markers of an earlier one (kafkaio/drain_barrier.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pyspark.sql import Column, DataFrame

@@ -1,7 +1,5 @@
 """Decodes the parts of a `tbmq.msg.all` record that routing needs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyspark.sql import Column, DataFrame

@@ -1,7 +1,5 @@
 """Routed records: what Spark's Kafka sink writes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Targets: which nodes and clients get a message, from the route table and from the message's own in-band routes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from pyspark.sql import Column, DataFrame

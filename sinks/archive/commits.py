@@ -8,8 +8,6 @@ Before data files are moved into place, they are listed in an intent file in `_a
 after a crash. Files are immutable, and only one writer can take a commit number.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import time

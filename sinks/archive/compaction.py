@@ -4,8 +4,6 @@ Compaction is an ordinary commit that replaces small files with large ones; the 
 Readers see one set or the other, and an interrupted compaction has no effect.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import time

@@ -13,18 +13,15 @@ concurrent compaction    → no conflict, since an append reads nothing
 crash during an expiry   → it is one commit; VACUUM deletes the files later
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import time
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, override
 
 from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
-from typing_extensions import override
 
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.destination import Archive, check_begins

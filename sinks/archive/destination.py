@@ -1,17 +1,14 @@
 """Adapts a Parquet or Delta archive to the supervisor's `Destination` interface."""
 
-from __future__ import annotations
-
 import json
 import logging
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, override
 
 from pyspark.sql import DataFrame
-from typing_extensions import override
 
 from sinks.archive.records import archived_records
 from sinks.batches import last_cause

@@ -3,8 +3,6 @@
 Calls go through the driver's JVM one at a time; a batch needs only a few.
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Run it with spark-submit or `python -m sinks.archive.job`; it needs the settings
 prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offsets are kept only in the archive.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

@@ -7,12 +7,10 @@ lost checkpoint               → harmless: checkpoints are never reused
 concurrent writer             → one of two commits with the same number fails; its writer resumes from the other's
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
+from typing import override
 
 from pyspark.sql import DataFrame, SparkSession
-from typing_extensions import override
 
 from sinks.archive.commits import Commits
 from sinks.archive.compaction import CompactionSettings, compact_hours

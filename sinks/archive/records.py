@@ -1,7 +1,5 @@
 """Selects the records to archive. They keep Kafka's columns, so the router's plan can replay them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pyspark.sql import Column, DataFrame

@@ -4,8 +4,6 @@ That is an ordinary commit, which keeps the offsets. The files are deleted after
 compaction replaces, so neither a running reader nor a crash meets a part of an hour.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Writes archive files to a staging directory, then moves them into place."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterable
 

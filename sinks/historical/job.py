@@ -4,8 +4,6 @@ Run it with spark-submit or `python -m sinks.historical.job`; it needs the setti
 prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offsets are kept only in the database.
 """
 
-from __future__ import annotations
-
 import sys
 
 from contracts.state_record import STATISTICS_SINK

@@ -1,13 +1,11 @@
 """Converts `tbmq.sys.historical.data` records to rows of the statistics store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import override
 
 import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
-from typing_extensions import override
 
 from contracts import historical_record
 from contracts.historical_record import HistoricalRecord

@@ -1,7 +1,5 @@
 """Keeps one integration's query running, whatever fails, and its reported state true."""
 
-from __future__ import annotations
-
 import re
 import threading
 import time

@@ -4,8 +4,6 @@ Run it with `sluicemq submit integrations`. It prints `INTEGRATING` once each ha
 its first attempt, and stops gracefully on SIGTERM. It never reads the secrets of bridges and webhooks.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import socket

@@ -4,8 +4,6 @@ Spark's own checkpoint is disposable, as in the sinks. It is not synced to disk,
 and does not notice that a topic was replaced.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

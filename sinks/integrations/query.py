@@ -1,7 +1,5 @@
 """One run of an integration's query. It moves the position only after Kafka has the whole batch (I20)."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 import threading

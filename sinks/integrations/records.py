@@ -4,8 +4,6 @@ Each takes the columns of Spark's Kafka source, and gives key, value, headers, `
 are null for a deliverable record. Otherwise they are the reason, which quotes no data, and the record to keep instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

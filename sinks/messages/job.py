@@ -4,8 +4,6 @@ Run it with spark-submit or `python -m sinks.messages.job`; it needs the setting
 prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offsets are kept only in the database.
 """
 
-from __future__ import annotations
-
 import sys
 
 from contracts.state_record import MESSAGE_SINK

@@ -1,14 +1,12 @@
 """Converts the QoS 1 and 2 records of `tbmq.msg.all` to rows of the message store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import override
 
 import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
-from typing_extensions import override
 
 from contracts import publish_record
 from sinks.appending import RowFormat
@@ -61,7 +59,7 @@ class MessageFormat(RowFormat):
             try:
                 record = publish_record.decode(key, value, headers)
                 validate_topic(record.topic)
-            except (RecordError, TopicError):
+            except RecordError, TopicError:
                 yield offset, None
                 continue
             yield (

@@ -4,8 +4,6 @@ Folding what remains of some rows gives exactly the changes and the deduplicatio
 only at their end, so the fold must never be written in between.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 It accepts only records as our own writers spell them. Which others are valid is for `records` to decide.
 """
 
-from __future__ import annotations
-
 import functools
 from dataclasses import dataclass
 from typing import NamedTuple

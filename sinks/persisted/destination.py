@@ -1,16 +1,13 @@
 """Adapts the session store to the supervisor's `Destination` interface."""
 
-from __future__ import annotations
-
 import functools
 import json
 import logging
 import threading
 from collections.abc import Generator, Iterable, Mapping
-from typing import Any
+from typing import Any, override
 
 from pyspark.sql import DataFrame
-from typing_extensions import override
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka, KafkaException
@@ -129,7 +126,7 @@ class PersistedDestination(Destination):
 
     def _drain(
         self, kafka: Kafka, known: dict[int, int | None], stopping: threading.Event
-    ) -> Generator[Work, None, None]:
+    ) -> Generator[Work]:
         attempts = _DRAIN_ATTEMPTS
         while True:
             ahead = ReadAhead(kafka, self._topics.persisted, self._store, stopping)

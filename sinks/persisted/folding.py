@@ -4,8 +4,6 @@ Records arrive in offset order and are folded from the stored position, so retri
 one transaction, unless the result is large: then it is written in chunks, each consistent with its own position.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import logging
@@ -239,4 +237,4 @@ def _steps(batches: Iterator[pa.RecordBatch], start: int) -> Iterator[pa.RecordB
         rows = batch.slice(int(batch.column("offset").to_numpy().searchsorted(start)))
         steps = np.arange(len(rows)) // STEP_RECORDS + np.cumsum(2 * separators(rows)) // STEP_RECORDS
         _, begins, lengths = np.unique(steps, return_index=True, return_counts=True)
-        yield from map(rows.slice, begins, lengths)
+        yield from map(rows.slice, begins, lengths, strict=True)

@@ -3,8 +3,6 @@
 Leaving them out is safe, as `Store.release` is: readers apply the rest of the log, which would remove them anyway.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ The driver reads ahead. What is acknowledged or cleared there is deleted from th
 rejected batch, so only messages that are still queued need memory. Positions move in log order as always.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections import defaultdict

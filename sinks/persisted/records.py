@@ -1,7 +1,5 @@
 """Decodes Arrow rows of the persisted log into messages and events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import pyarrow as pa  # type: ignore[import-untyped]

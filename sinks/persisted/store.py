@@ -1,7 +1,5 @@
 """Session store access for the driver and the workers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

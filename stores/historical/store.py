@@ -1,7 +1,5 @@
 """Gateway statistics: written as records, read as chart points."""
 
-from __future__ import annotations
-
 import itertools
 import logging
 from collections.abc import Iterable, Sequence

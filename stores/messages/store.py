@@ -1,7 +1,5 @@
 """The message store: written partition by partition, read by topic or filter, offset or time."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The current schema of the message store; changes need a migration."""
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Column, Index, Integer, MetaData, SmallInteger, Table
 
 from stores.log_positions import positions_table

@@ -1,7 +1,5 @@
 """Collects a node's counters and gauges for Prometheus."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future

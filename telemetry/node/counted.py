@@ -1,7 +1,5 @@
 """Maps a node's counters to Prometheus metrics. All roles use the same names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

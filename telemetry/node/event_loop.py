@@ -1,7 +1,5 @@
 """Timers of the event loop: one that repeats, and one that measures the loop's delay."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

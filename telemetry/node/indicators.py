@@ -1,7 +1,5 @@
 """What a role exposes for monitoring."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial

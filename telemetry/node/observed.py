@@ -1,7 +1,5 @@
 """Serves a node's `/metrics` and `/health`, from before it starts until it has stopped."""
 
-from __future__ import annotations
-
 import time
 
 from contracts.state_record import COORDINATOR, EDGE

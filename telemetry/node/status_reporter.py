@@ -1,7 +1,5 @@
 """Writes a node's status records, history records and `$SYS` values, each at its own interval."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Mapping
@@ -59,7 +57,7 @@ def resident_bytes() -> int | None:
     """The process's resident memory; None outside Linux."""
     try:
         return int(_STATM.read_text().split()[1]) * getpagesize()
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
 
 

@@ -1,11 +1,8 @@
 """A node's `$SYS` values, and the publisher of its `$SYS` messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
-
-from typing_extensions import override
+from typing import override
 
 from contracts.link.port import InboundMessage, Result
 from contracts.publish_record import PublishRecord, encode_headers

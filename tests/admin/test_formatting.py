@@ -1,7 +1,5 @@
 """Formatting of numbers and times."""
 
-from __future__ import annotations
-
 import pytest
 
 from admin.formatting import ago, counted, duration, listed, rate, size, timestamp

@@ -1,7 +1,5 @@
 """Topics are created as contracts.kafka_topics specifies, and differences are reported."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """A figure says whether its target is met, and how it compares, only where something was measured."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.figures import Figure, at_least, at_most, number

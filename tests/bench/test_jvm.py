@@ -1,7 +1,5 @@
 """Parsing JVM heap reports, and sampling sizes over time."""
 
-from __future__ import annotations
-
 import os
 import threading
 

@@ -1,7 +1,5 @@
 """Percentiles are measured values, and rollovers are identified by commit times."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

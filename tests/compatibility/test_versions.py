@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import shutil
 import subprocess
 import sys
 from contextlib import closing
@@ -24,7 +23,7 @@ from tests.packaging.installation import Installation
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
 
-OLDEST_KAFKA, NEWEST_KAFKA, NEWEST_PYTHON = "3.3.2", "4.4.0", "3.14"
+OLDEST_KAFKA, NEWEST_KAFKA = "3.3.2", "4.4.0"
 
 
 async def route(ready, connect):  # noqa: F811
@@ -55,32 +54,21 @@ async def test_an_existing_kafka(version, tmp_path, monkeypatch, connect):  # no
             assert list(observer.sizes({"tbmq.msg.all": [0]})) == ["tbmq.msg.all"]
 
 
-def newest_python(folder):
-    if found := shutil.which(f"python{NEWEST_PYTHON}"):
-        return found
-    if not (micromamba := shutil.which("micromamba")):
-        pytest.skip(f"neither python{NEWEST_PYTHON} nor micromamba is installed")
-    options = ["--yes", "--quiet", "--override-channels", "--channel=conda-forge", f"--prefix={folder}"]
-    subprocess.run([micromamba, "create", *options, f"python={NEWEST_PYTHON}"], check=True)
-    return folder / "bin" / "python"
-
-
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "resolution", ["lowest-direct", "highest"], ids=["lowest dependencies", "newest Python and dependencies"]
+    "resolution", ["lowest-direct", "highest"], ids=["lowest dependencies", "newest dependencies"]
 )
 async def test_an_installation(resolution, tmp_path, connect):  # noqa: F811
     """Without deploy/constraints.txt, as a plain `pip install` does.
 
     The wheel's requirements are listed again, because only direct ones are resolved to their lowest version.
     """
-    python = sys.executable if resolution == "lowest-direct" else newest_python(tmp_path / "python")
     installation, uv = Installation(tmp_path), Path(sys.executable).with_name("uv")
     (requirements := tmp_path / "requirements.txt").write_text(
         "\n".join(declared({"embedded", "admin", "postgresql", "mysql", "msk"}))
     )
     for words in (
-        ["venv", "--clear", f"--python={python}", installation.bin.parent],
+        ["venv", "--clear", f"--python={sys.executable}", installation.bin.parent],
         ["pip", "install", f"--python={installation.bin / 'python'}", f"--resolution={resolution}", "-r", requirements,
          build_wheel(tmp_path / "dist")],
     ):  # fmt: skip

@@ -4,8 +4,6 @@ A test, a class or a case (`pytest.param`) declares the statements that it cover
 `@pytest.mark.mqtt(v3="3.1.0-2", v5="3.1.0-2 4.13.1-1")`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

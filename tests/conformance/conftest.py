@@ -1,7 +1,5 @@
 """`make conformance` runs the page's test with an option that rewrites the page."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -1,7 +1,5 @@
 """Writes docs/development/conformance.md: each statement, and the tests that cover it or why there are none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from tests.conformance.collection import ROOT, Shown

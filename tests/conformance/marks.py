@@ -3,8 +3,6 @@
 It is loaded by its bare name (`-p marks`), so it must not import project code.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path

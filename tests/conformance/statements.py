@@ -1,7 +1,5 @@
 """The normative statements of MQTT 3.1.1 and 5.0, and which of them need no test."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Every normative statement has a test or a reason, and docs/development/conformance.md says which."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.conformance.collection import Shown, gather

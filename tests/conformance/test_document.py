@@ -1,7 +1,5 @@
 """The page: what each kind of statement looks like in it."""
 
-from __future__ import annotations
-
 from tests.conformance.document import document
 from tests.conformance.statements import Statement
 

@@ -15,8 +15,9 @@ from admin.stack.jars import home
 from tests.docs.deployment.dockerfiles import IMAGES
 from tests.docs.deployment.product import DEPLOY
 from tests.hosts.commands import run
-from tests.hosts.debian import JAVA, debian_root
+from tests.hosts.debian import CONDA_CREATE, PYTHON, debian_root
 
+_JAVA = "openjdk-25-jre-headless"
 _STORE = home() / "images"
 _ENTRYPOINT = Path(__file__).with_name("entrypoint.sh")
 _AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
@@ -47,7 +48,7 @@ def _build(name, tag):
     for outdated in (tag for tag in _tags() if tag.startswith(f"localhost/sluicemq-{name}:")):
         _buildah("rmi", "--force", outdated)
     if name == "spark":
-        bases = f"PYTHON={_python_base(JAVA)}", f"SPARK={_spark_base()}"
+        bases = f"PYTHON={_python_base(_JAVA)}", f"SPARK={_spark_base()}"
     else:
         bases = (f"PYTHON={_python_base()}",)
     options = ["--pull-never", "--isolation=chroot", "--format=docker"]
@@ -62,12 +63,14 @@ def _build(name, tag):
 
 def _python_base(*packages):
     """Debian with `python` and `pip` in /usr/local. It trusts this machine's authorities, for package mirrors."""
-    debian = debian_root(*packages)
+    debian = debian_root(*packages, suite="trixie")
     tag = f"localhost/python-stand-in:{debian.name}"
     if tag not in _tags():
         with _mounted("scratch") as (container, root):
             run("cp", "-a", f"{debian}/.", root)
-            run("chroot", root, "/usr/bin/python3", "-Im", "venv", "/usr/local")
+            run("rm", "-r", root / "usr/local")
+            place = f"--prefix={root}/usr/local", "--relocate-prefix=/usr/local"
+            run("micromamba", *CONDA_CREATE, *place, PYTHON, "pip")
             for file in (_AUTHORITIES, _JAVA_AUTHORITIES):
                 if Path(file).exists() and Path(f"{root}{file}").exists():
                     shutil.copy(file, f"{root}{file}")

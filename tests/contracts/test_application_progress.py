@@ -1,7 +1,5 @@
 """Offsets as ranges, and back; and removal records."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

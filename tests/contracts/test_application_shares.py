@@ -1,7 +1,5 @@
 """Shared-subscription topic names are reversible, unique and valid in Kafka."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Command answers: golden bytes, round trips and malformed records."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts.command_answer import DONE, MOVED, CommandAnswer, decode, encode_key, encode_value

@@ -1,7 +1,5 @@
 """Delayed records: golden bytes, `$delayed/…` parsing, and the headers on publication."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

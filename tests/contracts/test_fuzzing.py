@@ -3,12 +3,11 @@
 Decoders are discovered by name and their inputs derived from their signatures, so new ones are covered automatically.
 """
 
-from __future__ import annotations
-
 import importlib
 import inspect
 import json
 import pkgutil
+from annotationlib import Format
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
@@ -192,7 +191,7 @@ def parameters_of(decode: Callable[..., Any]) -> dict[str, str]:
     """Name → type of a decoder's parameters."""
     return {
         name: str(parameter.annotation).replace("RecordHeaders", "Sequence[tuple[str, bytes | None]]")
-        for name, parameter in inspect.signature(decode).parameters.items()
+        for name, parameter in inspect.signature(decode, annotation_format=Format.STRING).parameters.items()
     }
 
 

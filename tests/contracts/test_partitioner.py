@@ -1,7 +1,5 @@
 """Kafka's partitioner against pinned values; the first ones come from Kafka's own tests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

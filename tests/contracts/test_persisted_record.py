@@ -48,7 +48,7 @@ def test_offsets_are_read_as_by_the_standard_library(parts):
     value, headers = b"[%b]" % b",".join(parts), [("event", b"acked")]
     try:
         offsets = json.loads(value.decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         offsets = [None]
     if all(type(offset) is int and 0 <= offset < 2**63 for offset in offsets):
         assert decode(8, b"c", value, headers).offsets == tuple(offsets)

@@ -1,7 +1,5 @@
 """Retained records and copies of them: golden headers, and what is read back."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The view against a model: the highest offset wins in any record order, and expired messages are removed."""
 
-from __future__ import annotations
-
 import random
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Session events and answers: golden bytes, round trips and malformed records."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

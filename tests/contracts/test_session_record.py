@@ -1,7 +1,5 @@
 """Session records: keys, golden bytes, round trips and malformed records."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts.application_progress import Progress

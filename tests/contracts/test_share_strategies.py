@@ -1,7 +1,5 @@
 """Share strategies: member selection and configuration."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import pairwise
 

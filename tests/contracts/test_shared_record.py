@@ -1,7 +1,5 @@
 """Records of shared subscriptions, byte for byte."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts import publish_record

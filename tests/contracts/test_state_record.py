@@ -1,7 +1,5 @@
 """State records: golden bytes, malformed records and the unresponsiveness timeout."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The topic index agrees with `matches` after any sequence of insertions and removals."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Trace records: golden bytes, malformed records and message selection."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts import trace_record

@@ -1,7 +1,5 @@
 """Records' times are milliseconds."""
 
-from __future__ import annotations
-
 import time
 
 from contracts.wall_clock import epoch_ms

@@ -1,7 +1,5 @@
 """Wills in record headers: golden bytes, the published headers and malformed records."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

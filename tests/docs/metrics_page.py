@@ -1,7 +1,5 @@
 """Parses docs/metrics.md and scrapes into comparable forms."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

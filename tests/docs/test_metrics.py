@@ -4,8 +4,6 @@ The metrics of the admin server and integrations are compared with that page her
 tests/live/test_metrics.py.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The files, headings, commands and tests that the documentation refers to exist, and it describes one release."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

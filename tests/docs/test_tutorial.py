@@ -1,7 +1,5 @@
 """The commands of docs/getting-started.md work as printed, on other ports."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -23,7 +21,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 PAGE = (Path(__file__).parents[2] / "docs" / "getting-started.md").read_text()
 PASSWORD = "a-long-password"
-INTERACTIVE = ("python3 -m venv", "source ", "pip install", "sluicemq up", "sluicemq trace")
+INTERACTIVE = ("python3.14 -m venv", "source ", "pip install", "sluicemq up", "sluicemq trace")
 """Installing has its own tests, and the last two run until Ctrl-C."""
 
 

@@ -1,7 +1,5 @@
 """Session resumption and abandoned connections, against a scripted server."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -11,6 +9,7 @@ import pytest
 
 from admin.stack.ports import LOOPBACK
 from bench.certificates import write_certificates
+from configuration.tls import client_context
 from edge.client import Client, new_session
 from edge.mqtt.packets import ConnAck, Connect, Disconnect, PubAck, Publish
 from edge.mqtt.protocol import ProtocolVersion
@@ -102,7 +101,7 @@ async def test_a_cancelled_connect_closes_its_socket() -> None:
 async def test_a_tls_connection_that_ends_with_its_connack_can_be_dropped(tmp_path) -> None:
     certificates, tls = write_certificates(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificates.broker)
-    trust = ssl.create_default_context(cafile=certificates.authority)
+    trust = client_context(certificates.authority)
 
     async def serve(raw: Raw) -> None:
         raw.send(write_packet(ConnAck(), V5) + write_packet(Disconnect(ReasonCode.SESSION_TAKEN_OVER), V5))

@@ -1,7 +1,5 @@
 """Pacing, on a fake clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from edge.pacing import Pace

@@ -3,6 +3,7 @@
 import socket
 import ssl
 
+from configuration import tls
 from tests.hosts.commands import run
 from tests.hosts.host import STATE
 from tests.hosts.network import ADDRESSES, SITE_LAN
@@ -25,7 +26,7 @@ def issue(*hosts):
 
 def client_context():
     """Trusts only this authority."""
-    return ssl.create_default_context(cafile=AUTHORITY)
+    return tls.client_context(AUTHORITY)
 
 
 def served_by(address):

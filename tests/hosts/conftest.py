@@ -19,7 +19,7 @@ _PROGRAMS = {
     "sysctl": "procps",
     "openssl": "openssl",
     "git": "git",
-    releases.PYTHON: "python3.11-venv",
+    releases.DEBIAN_PYTHON: "python3.11-venv",
 }
 """With their Debian packages."""
 _SET_UP = STATE / "set-up"
@@ -40,6 +40,7 @@ def _network(pytestconfig):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             pytest.fail("Another run is using the test hosts: wait for it, and use no -n.", pytrace=False)
+        releases.install_runtime()
         releases.install_current()
         releases.install_previous()
         keeps = pytestconfig.getoption("--keep-hosts")
@@ -99,6 +100,8 @@ def _lacking():
         yield "root"
     if not Path("/proc/self/ns/net").exists():
         yield "Linux with network namespaces"
+    if not shutil.which("micromamba"):
+        yield "micromamba"
     for program, package in _PROGRAMS.items():
         if not shutil.which(program):
             yield f"{program} (Debian's package {package})"

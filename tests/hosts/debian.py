@@ -6,10 +6,13 @@ import shutil
 from contextlib import contextmanager
 
 from admin.stack.jars import home
+from admin.stack.wheel import SOURCE
 from tests.hosts.commands import run
 
 CACHE = home() / "hosts"
-JAVA = "openjdk-17-jre-headless"
+PYTHON = f"python={(SOURCE / '.python-version').read_text().strip()}"
+CONDA_CREATE = ("create", "--yes", "--quiet", "--override-channels", "--channel=conda-forge")
+"""For micromamba. Debian has no Python that is new enough."""
 
 _BASE = "systemd,dbus,libnss-systemd,python3,python3-venv,procps,iproute2,ca-certificates"
 _INSTALL = """
@@ -26,20 +29,20 @@ rm -rf "$root"/etc/systemd/system/multi-user.target.wants "$root"/etc/systemd/sy
 """
 
 
-def debian_root(*packages):
-    """The folder of a Debian 12 with systemd, Python and these packages, whose services are disabled."""
+def debian_root(*packages, suite="bookworm"):
+    """The folder of a Debian with systemd and these packages, whose services are disabled."""
     name = hashlib.sha256(" ".join(sorted(packages)).encode()).hexdigest()[:12] if packages else "base"
-    root = CACHE / f"debian-{name}"
+    root = CACHE / f"{suite}-{name}"
     with _locked(root):
         if not root.exists():
             partial = root.with_suffix(".partial")
             shutil.rmtree(partial, ignore_errors=True)
             if packages:
-                run("cp", "-a", debian_root(), partial)
+                run("cp", "-a", debian_root(suite=suite), partial)
                 run("unshare", "--mount", "sh", "-ec", _INSTALL, "-", partial, *packages)
             else:
                 options = "--variant=minbase", f"--include={_BASE}"
-                run("unshare", "--mount", "debootstrap", *options, "bookworm", partial)
+                run("unshare", "--mount", "debootstrap", *options, suite, partial)
             partial.rename(root)
     return root
 

@@ -11,11 +11,11 @@ import psutil
 from admin.stack.jars import ensure_jars
 from tests.hosts import network
 from tests.hosts.commands import run, wait_for
-from tests.hosts.debian import CACHE, JAVA, debian_root
-from tests.hosts.releases import CURRENT, OPT, PREVIOUS
+from tests.hosts.debian import CACHE, debian_root
+from tests.hosts.releases import CURRENT, OPT, PREVIOUS, RUNTIME
 
 STATE = CACHE / "running"
-PACKAGES = (JAVA, "redis-server", "redis-sentinel", "haproxy", "postgresql", "prometheus")
+PACKAGES = ("redis-server", "redis-sentinel", "haproxy", "postgresql", "prometheus")
 
 _JAVA_OPTIONS = (
     "JDK_JAVA_OPTIONS=-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m -XX:+UseSerialGC"
@@ -56,7 +56,7 @@ class Host:
             f"--machine=sluicemq-{self.name}",
             f"--network-namespace-path={network.namespace(self.name)}",
             f"--bind-ro={ensure_jars()}/broker:/opt/kafka/libs",
-            *(f"--bind-ro={OPT / release}:/opt/{release}" for release in (CURRENT, PREVIOUS)),
+            *(f"--bind-ro={OPT / name}:/opt/{name}" for name in (RUNTIME, CURRENT, PREVIOUS)),
         ]
         # The mounts are in a namespace that ends with the host.
         run(
@@ -93,7 +93,7 @@ class Host:
         init = self._init()
         assert init, f"{self.name} is not running: {(self.folder / 'console.log').read_text()[-500:]}"
         enter = "nsenter", f"--target={init.pid}", "--mount", "--uts", "--ipc", "--net", "--pid"
-        variables = "PATH=/opt/sluicemq/bin:/usr/sbin:/usr/bin", "LANG=C.UTF-8", _JAVA_OPTIONS
+        variables = "PATH=/opt/sluicemq/bin:/usr/local/bin:/usr/sbin:/usr/bin", "LANG=C.UTF-8", _JAVA_OPTIONS
         return run(*enter, "env", "-i", "--chdir=/root", *variables, "sh", "-ec", script, **options)
 
     def write(self, path, text):
@@ -106,8 +106,9 @@ class Host:
         return run("journalctl", "--quiet", f"--directory={directory}", "--output=short-precise", *options)
 
     def _create_disk(self):
-        for name in ("changes/etc/systemd", "work", "root"):
+        for name in ("changes/etc/systemd", "changes/usr/local/bin", "work", "root"):
             (self.folder / name).mkdir(parents=True)
+        (self.folder / "changes/usr/local/bin/java").symlink_to(f"/opt/{RUNTIME}/bin/java")
         names = {"localhost": "127.0.0.1", **network.ADDRESSES}
         files = {
             "hostname": self.name,

@@ -1,6 +1,5 @@
 """The test network: a bridge in one network namespace, and a namespace for each host. Nothing leads out of it."""
 
-import ctypes
 import os
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,7 +13,6 @@ SITE_LAN = "10.78.1.2"
 """The site's address for its devices, on a second link that never fails."""
 OWN_NAMESPACE = Path("/proc/thread-self/ns/net")
 
-_CLONE_NEWNET = 0x40000000
 _CLIENT_TCP = (
     "keepalive_time=4",
     "keepalive_intvl=2",
@@ -89,20 +87,14 @@ def entered(name=None):
     """Move this thread, and the threads and processes that it starts, into a host's namespace or a new one."""
     with OWN_NAMESPACE.open() as outside:
         if name is None:
-            _call("unshare", _CLONE_NEWNET)
+            os.unshare(os.CLONE_NEWNET)
         else:
             with namespace(name).open() as inside:
-                _call("setns", inside.fileno(), _CLONE_NEWNET)
+                os.setns(inside, os.CLONE_NEWNET)
         try:
             yield
         finally:
-            _call("setns", outside.fileno(), _CLONE_NEWNET)
-
-
-def _call(function, *arguments):
-    """The os module has these functions only from Python 3.12."""
-    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments):
-        raise OSError(ctypes.get_errno(), f"{function}: {os.strerror(ctypes.get_errno())}")
+            os.setns(outside, os.CLONE_NEWNET)
 
 
 def _mac(name):

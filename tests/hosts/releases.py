@@ -11,14 +11,22 @@ from pathlib import Path
 from admin.stack.jars import DESCRIPTION
 from admin.stack.wheel import SOURCE, build_wheel, settings
 from tests.hosts.commands import run
-from tests.hosts.debian import CACHE
+from tests.hosts.debian import CACHE, CONDA_CREATE, PYTHON
 from tests.upgrade.release import LATEST
 
 OPT = CACHE / "opt"
 CURRENT, PREVIOUS = "sluicemq-current", f"sluicemq-{LATEST}"
 """Folders of `OPT`. Each also has its release's deploy folder."""
-PYTHON = "/usr/bin/python3.11"
-"""The hosts' Python. This machine's installs for them, because they reach no package index."""
+RUNTIME = "runtime"
+"""The folder of `OPT` with Python and Java. This machine installs for the hosts, which reach no package index."""
+DEBIAN_PYTHON = "/usr/bin/python3.11"
+"""The previous release's recipe uses it."""
+
+
+def install_runtime():
+    """Install Python and Java as the recipe does, once."""
+    if not (OPT / RUNTIME / "bin/java").exists():
+        _with_opt(shutil.which("micromamba"), *CONDA_CREATE, f"--prefix=/opt/{RUNTIME}", PYTHON, "openjdk=25")
 
 
 def install_current():
@@ -31,7 +39,7 @@ def install_current():
     with tempfile.TemporaryDirectory() as folder:
         wheel = build_wheel(Path(folder))
         if not (OPT / CURRENT / key).exists():
-            _install(SOURCE, wheel, CURRENT, key)
+            _install(SOURCE, wheel, CURRENT, key, f"/opt/{RUNTIME}/bin/python")
         elif not _is_installed(wheel):
             _with_opt(f"/opt/{CURRENT}/bin/pip", "install", "--no-deps", "--force-reinstall", wheel)
     _copy_deployment_files(SOURCE, CURRENT)
@@ -46,13 +54,13 @@ def install_previous():
         run("tar", "-xf", "source.tar", cwd=folder)
         run("env", "-u", "PYTHONPATH", sys.executable, "-m", "pip", "wheel", "--no-deps", ".", cwd=folder)
         [wheel] = Path(folder).glob("*.whl")
-        _install(Path(folder), wheel, PREVIOUS, LATEST)
+        _install(Path(folder), wheel, PREVIOUS, LATEST, DEBIAN_PYTHON)
 
 
-def _install(source, wheel, release, key):
+def _install(source, wheel, release, key, python):
     shutil.rmtree(OPT / release, ignore_errors=True)
     script = _deployment_files(source) / "install.sh"
-    _with_opt(f"PYTHON={PYTHON}", "sh", script, f"/opt/{release}", wheel, "spark,postgresql,admin")
+    _with_opt(f"PYTHON={python}", "sh", script, f"/opt/{release}", wheel, "spark,postgresql,admin")
     _copy_deployment_files(source, release)
     (OPT / release / key).touch()
 

@@ -1,7 +1,5 @@
 """Identity database fixtures on SQLite, PostgreSQL and MariaDB."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """All providers in one chain, as settings make it, over a real database and real peers."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """The identity database's backup and restore procedure from docs/backup.md."""
 
-from __future__ import annotations
-
 import shutil
 import sqlite3
 import subprocess

@@ -1,7 +1,5 @@
 """The basic provider: credential matching, hashing cost and caching."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

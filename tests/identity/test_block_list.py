@@ -1,7 +1,5 @@
 """Block list matching and validation."""
 
-from __future__ import annotations
-
 import random
 from ipaddress import IPv4Network, IPv6Network
 

@@ -1,7 +1,5 @@
 """The provider chain: order, precedence and failing closed."""
 
-from __future__ import annotations
-
 import pytest
 
 from identity.answers import Answer, ClientType, Failure, Rules, Skipped, Success

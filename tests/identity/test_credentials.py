@@ -1,7 +1,5 @@
 """Credentials validation and unverified placeholders."""
 
-from __future__ import annotations
-
 import pytest
 
 from identity.answers import Rules

@@ -1,7 +1,5 @@
 """Opening a database: URLs, the file's mode, migrations; and the revisions of its groups."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import subprocess

@@ -1,7 +1,5 @@
 """Hashes and verifiers."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

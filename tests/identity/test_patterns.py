@@ -1,7 +1,5 @@
 """Pattern validation and placeholder substitution."""
 
-from __future__ import annotations
-
 import pytest
 import re2
 from hypothesis import given

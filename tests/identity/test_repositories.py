@@ -1,7 +1,5 @@
 """The repositories, on each kind of database."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Publish and subscribe authorization, including hostile client names."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Authentication settings: the providers they build, and errors that reveal no secret."""
 
-from __future__ import annotations
-
 import os
 import re
 import time

@@ -1,7 +1,5 @@
 """Storage and validation of the provider configuration."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

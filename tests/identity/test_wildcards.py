@@ -1,7 +1,5 @@
 """A pattern allows a wildcard filter only if it allows every topic that the filter matches."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """librdkafka's log lines are simplified and deduplicated."""
 
-from __future__ import annotations
-
 import logging
 import socket
 from collections.abc import Callable

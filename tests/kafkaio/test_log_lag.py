@@ -1,7 +1,5 @@
 """A reader's lag behind a Kafka topic, including cases where offsets mislead."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Fixtures of the Spark library's tests. test_platforms.py runs them again on other Sparks, and through Connect."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 

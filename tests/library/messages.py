@@ -1,7 +1,5 @@
 """Builds records, and reads what the library wrote."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from contracts.publish_record import decode

@@ -1,19 +1,18 @@
-"""Other Sparks, a Spark Connect server, and packages that conflict with the tests' own."""
-
-from __future__ import annotations
+"""Other Sparks, a Spark Connect server, and the Python and Java that they need."""
 
 import os
+import shutil
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 from contextlib import contextmanager
 from pathlib import Path
 
 import pyspark
+import pytest
 
-from admin.stack.jars import connector_jars, home
+from admin.stack.jars import connector_jars
 from admin.stack.spark_submit import submit_environment
 
 OLDEST = "3.5.7"
@@ -30,18 +29,16 @@ SETTINGS = {
 }
 
 
-def installed(requirement, *options):
-    """A folder for Python's path with a pinned package. It is installed once, into the download cache."""
-    folder = home() / "test-packages" / requirement
-    if not folder.is_dir():
-        folder.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=folder.parent) as temporary:
-            target = Path(temporary, "new")
-            pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--target", target]
-            subprocess.run([*pip, *options, requirement], check=True)
-            if not folder.is_dir():
-                target.rename(folder)
-    return folder
+def oldest_python():
+    """The oldest Python that the small wheel supports."""
+    return shutil.which("python3.11", path=os.defpath) or pytest.skip("Python 3.11 is not installed")
+
+
+def older_java():
+    """The variables that select Java 17. Spark before 4.2 does not run on Java 25."""
+    for java in Path("/usr/lib/jvm").glob("*-17-*/bin/java"):
+        return {"JAVA_HOME": str(java.parent.parent)}
+    return pytest.skip("Java 17 is not installed")
 
 
 @contextmanager

@@ -1,12 +1,10 @@
 """An edge node whose payloads are encoded by pysparkplug, an independent implementation of Sparkplug B."""
 
-from __future__ import annotations
-
 import functools
 import importlib
 import sys
 
-from tests.library.platforms import installed
+from bench.packages import installed
 
 
 @functools.cache

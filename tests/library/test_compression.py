@@ -1,7 +1,5 @@
 """Inflating payloads, without Spark."""
 
-from __future__ import annotations
-
 import gzip
 import zlib
 

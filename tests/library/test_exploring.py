@@ -1,7 +1,5 @@
 """Topic patterns, without Spark."""
 
-from __future__ import annotations
-
 from sluicemq.formats.topics import matches
 from sluicemq.spark.exploring.patterns import find_patterns
 

@@ -1,7 +1,5 @@
 """Reading an archive and then Kafka. The archive is written by hand, so that any Spark can run this."""
 
-from __future__ import annotations
-
 import json
 import time
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Payloads as devices send them, converted to typed columns."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import random
@@ -374,7 +372,7 @@ def is_kept(sent, found):
     if isinstance(sent, dict):
         return sent.keys() == found.keys() and all(is_kept(sent[name], found[name]) for name in sent)
     if isinstance(sent, list):
-        return len(sent) == len(found) and all(map(is_kept, sent, found))
+        return len(sent) == len(found) and all(map(is_kept, sent, found, strict=True))
     return sent == found
 
 

@@ -1,7 +1,5 @@
 """Runs this folder's other tests on other versions of Spark, and through Spark Connect."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
@@ -11,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from admin.stack.reaper import Reaper
-from tests.library.platforms import CONNECT_VARIABLE, OLDEST, installed
+from bench.packages import installed
+from tests.library.platforms import CONNECT_VARIABLE, OLDEST
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
 

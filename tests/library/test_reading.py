@@ -1,7 +1,5 @@
 """`read` and `read_stream` on a real Kafka."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime, timedelta
 

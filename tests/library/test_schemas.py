@@ -1,7 +1,5 @@
 """Inferring schemas, without Spark."""
 
-from __future__ import annotations
-
 import gzip
 import json
 

@@ -1,7 +1,5 @@
 """Filters and named levels, on a batch."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """Sparkplug B payloads that the library pysparkplug has encoded, as rows."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import random

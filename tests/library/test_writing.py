@@ -1,7 +1,5 @@
 """`write` and `write_stream` on a real Kafka, without gateways."""
 
-from __future__ import annotations
-
 import pytest
 from pyspark.errors import StreamingQueryException
 from pyspark.sql import functions as F  # noqa: N812

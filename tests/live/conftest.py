@@ -1,7 +1,5 @@
 """Fixtures for live tests: the shared stack, and clients that are closed after each test."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 import psutil

@@ -1,7 +1,5 @@
 """The shared stack's console, with an administrator who may log in."""
 
-from __future__ import annotations
-
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
 from identity.database import open_database

@@ -1,7 +1,5 @@
 """A packet-level client with a persistent session."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,12 +1,10 @@
 """MQTT clients for the live tests: the demo's client, with an inbox that a test can wait on."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from kafka.partitioner.default import murmur2
 
@@ -20,7 +18,6 @@ V3_1, V3_1_1, V5 = ProtocolVersion.V3_1, ProtocolVersion.V3_1_1, ProtocolVersion
 TIMEOUT = 60.0
 """The timeout in seconds; generous, since only a failing test reaches it."""
 
-T = TypeVar("T")
 _numbers = itertools.count(1)
 
 
@@ -106,7 +103,7 @@ class Peer:
         self._came.set()
 
 
-async def within(awaitable: Awaitable[T], seconds: float = TIMEOUT) -> T:
+async def within[T](awaitable: Awaitable[T], seconds: float = TIMEOUT) -> T:
     """Await with a timeout."""
     async with asyncio.timeout(seconds):
         return await awaitable

@@ -1,7 +1,5 @@
 """A raw TCP connection to a gateway, for packets that a conforming client would not send."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os
@@ -52,7 +50,7 @@ class Raw:
                     shift += 7
                     if byte[0] < 0x80:
                         return head + await self.reader.readexactly(length)
-            except (asyncio.IncompleteReadError, ConnectionError):
+            except asyncio.IncompleteReadError, ConnectionError:
                 return b""
 
     async def until_end(self, seconds: float = TIMEOUT) -> bytes:

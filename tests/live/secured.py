@@ -1,7 +1,5 @@
 """A combined gateway and an edge on the shared stack, with authentication and mutual TLS."""
 
-from __future__ import annotations
-
 import os
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """Neither message expiry nor UNSUBSCRIBE ends a QoS flow in progress."""
 
-from __future__ import annotations
-
 import pytest
 
 from admin.stack.gateway import MqttAddress

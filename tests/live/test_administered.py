@@ -1,7 +1,5 @@
 """The admin API on a running stack: an operator's actions have the same effect as the client's own."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The admin API reports the true state of a running stack."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """APPLICATION clients across gateways; the stack treats client ids `app…` as applications."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

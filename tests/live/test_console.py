@@ -1,7 +1,5 @@
 """Browser tests of the console on a running stack."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

@@ -1,7 +1,5 @@
 """Every console page on a running stack."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from urllib.parse import quote
 

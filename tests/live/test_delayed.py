@@ -1,7 +1,5 @@
 """Delayed publishes through the router: timing, preserved properties and rejections."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The demo's replay passes its checks on a real stack, and those checks can fail."""
 
-from __future__ import annotations
-
 import pytest
 
 from admin.demo.readings import first_readings

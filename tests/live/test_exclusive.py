@@ -1,7 +1,5 @@
 """Exclusive subscriptions through the router: the holder, and nobody else, gets what the filter matches."""
 
-from __future__ import annotations
-
 import pytest
 
 from admin.stack.gateway import MqttAddress

@@ -1,7 +1,5 @@
 """Receive Maximum, Maximum Packet Size and topic aliases."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from typing import Any

@@ -1,9 +1,9 @@
 """The clients that people use work unchanged, with all versions and QoS, from one gateway to the other."""
 
-from __future__ import annotations
-
 import asyncio
+import importlib
 import shutil
+import sys
 import threading
 from collections.abc import Callable
 from typing import Any, Literal
@@ -16,6 +16,7 @@ from gmqtt.mqtt.constants import MQTTv50, MQTTv311
 from paho.mqtt.enums import CallbackAPIVersion
 
 from admin.stack.gateway import MqttAddress
+from bench.packages import AMQTT, installed
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, within
 
@@ -208,7 +209,8 @@ async def test_gmqtt(
 
 
 async def test_amqtt(gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Callable[[str], str]) -> None:
-    amqtt = pytest.importorskip("amqtt.client", reason="amqtt is not installed (pip install amqtt)")
+    sys.path.append(str(await asyncio.to_thread(installed, AMQTT)))
+    amqtt = importlib.import_module("amqtt.client")
     publisher, subscriber = (
         amqtt.MQTTClient(client_id=unique("m"), config={"auto_reconnect": False}) for _ in range(2)
     )

@@ -1,7 +1,5 @@
 """Oversize messages are rejected, never acknowledged and dropped; messages at the limit are delivered."""
 
-from __future__ import annotations
-
 import pytest
 
 from admin.stack.gateway import MqttAddress

@@ -1,7 +1,5 @@
 """What a persistent member has not been sent returns to its share group when it leaves."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 

@@ -1,7 +1,5 @@
 """Each running component exports the metrics in docs/metrics.md, with correct values."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

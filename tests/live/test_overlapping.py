@@ -1,7 +1,5 @@
 """A client with overlapping filters receives one copy, whether live or queued, across gateways."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """The gateway's byte-level responses to borderline and invalid packets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """Persistent sessions across gateways."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """MQTT 5 message properties reach subscribers unchanged, across gateways."""
 
-from __future__ import annotations
-
 import pytest
 
 from admin.stack.gateway import MqttAddress

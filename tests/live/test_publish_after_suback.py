@@ -1,7 +1,5 @@
 """I2: a message published after a SUBACK, on any gateway, reaches that subscription, each time and at once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

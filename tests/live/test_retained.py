@@ -1,7 +1,5 @@
 """Retained messages across two gateways."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

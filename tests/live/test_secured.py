@@ -1,7 +1,5 @@
 """Third-party clients with certificates, passwords, tokens and SCRAM; changes reach both gateways."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import ssl

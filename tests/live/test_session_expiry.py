@@ -1,7 +1,5 @@
 """A session lasts as long as its client asked for, whatever ends its connection."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

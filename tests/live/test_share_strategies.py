@@ -1,7 +1,5 @@
 """Strategies of share groups over two gateways; the stack's settings name groups for them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 

@@ -1,7 +1,5 @@
 """Shared subscriptions across gateways (MQTT 5, section 4.8.2)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

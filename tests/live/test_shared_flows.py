@@ -1,7 +1,5 @@
 """QoS flows with individual members of a share group (MQTT 5, section 4.8.2)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """I10: slow consumers and junk connections use bounded memory and do not affect other clients."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import socket

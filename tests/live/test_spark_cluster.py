@@ -1,7 +1,5 @@
 """Router and sink on a Spark standalone cluster: the shipped files suffice, and any Spark process may be killed."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

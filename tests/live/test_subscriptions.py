@@ -1,7 +1,5 @@
 """Subscription options across gateways."""
 
-from __future__ import annotations
-
 import pytest
 
 from admin.stack.gateway import MqttAddress

@@ -1,7 +1,5 @@
 """$SYS topics across gateways: wildcard matching, client events and publish restrictions."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Session takeover within and across gateways."""
 
-from __future__ import annotations
-
 import re
 from contextlib import AsyncExitStack
 

@@ -3,8 +3,6 @@
 The other live tests cover clients that allow no aliases, since they could not resolve one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """`sluicemq trace` shows a message's path through gateway, Kafka, router and another gateway."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """MQTT over WebSocket (section 6), with unmodified third-party clients."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Callable

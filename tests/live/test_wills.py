@@ -1,7 +1,5 @@
 """When a will is published, and what it carries."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The tables and alerts of notebook 7, against values that plain Python computes from the messages it published."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import suppress

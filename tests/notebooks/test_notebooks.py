@@ -1,7 +1,5 @@
 """The notebooks run from top to bottom, and contain no outputs or definitions."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The distributions that setup.cfg requires, as installed in the tests' environment."""
 
-from __future__ import annotations
-
 from importlib.metadata import requires
 
 from packaging.requirements import Requirement

@@ -1,11 +1,8 @@
 """A clean virtual environment, used from a folder that holds a user's own modules."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
-import venv
 from contextlib import contextmanager
 from importlib.metadata import distribution
 
@@ -17,7 +14,7 @@ from tests.packaging.dependencies import dependencies
 class Installation:
     """It sees nothing of the clone, and only the dependencies that the package declares."""
 
-    def __init__(self, root):
+    def __init__(self, root, python=sys.executable):
         self.bin = root / "venv" / "bin"
         self.folder = root / "my project"
         self.environment = {
@@ -25,7 +22,7 @@ class Installation:
             for name, value in os.environ.items()
             if not name.startswith(("PYTHON", "PYSPARK", "SPARK", "VIRTUAL_ENV"))
         }
-        venv.create(self.bin.parent, symlinks=True)
+        subprocess.run([python, "-Im", "venv", "--without-pip", self.bin.parent], check=True)
         self.folder.mkdir()
         for name in (*packages(), "pyspark", "pandas"):
             (self.folder / f"{name}.py").write_text("open(__file__ + '.imported', 'w').close()\n")

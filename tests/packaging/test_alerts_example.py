@@ -1,7 +1,5 @@
 """examples/alerts.py under spark-submit, from the installed wheel, between real MQTT clients."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,7 +1,5 @@
 """Each extra is enough to import the code that it is for. Every other installed package is hidden."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from importlib.metadata import packages_distributions

@@ -1,7 +1,5 @@
 """The package installed from a git URL, without extras."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

@@ -1,6 +1,4 @@
-"""The wheel for Spark jobs, on Spark 3.5, in a project that has its own `contracts` and `sinks`."""
-
-from __future__ import annotations
+"""The wheel for Spark jobs, on its oldest platform, in a project that has its own `contracts` and `sinks`."""
 
 import json
 import shutil
@@ -12,9 +10,10 @@ from email import message_from_bytes
 import pytest
 
 from admin.stack import wheel
+from bench.packages import installed
 from contracts.kafka_topics import KafkaTopics
 from tests.library.messages import inbox
-from tests.library.platforms import OLDEST, SETTINGS, installed
+from tests.library.platforms import OLDEST, SETTINGS, older_java, oldest_python
 from tests.packaging.installation import Installation
 from tests.routing.broker import Broker
 
@@ -61,13 +60,18 @@ def test_it_has_one_package_and_no_dependency(small_wheel):
     )
 
 
+def test_the_oldest_python_compiles_it(small_wheel, tmp_path):
+    shutil.unpack_archive(small_wheel, tmp_path, "zip")
+    subprocess.run([oldest_python(), "-m", "compileall", "-q", tmp_path], check=True)
+
+
 @pytest.mark.timeout(600)
 def test_a_job_reads_and_writes_beside_its_own_packages(small_wheel, kafka, unique, tmp_path):
     broker = Broker(kafka.bootstrap, KafkaTopics(unique("t")))
     broker.create(*broker.topics.shared(publish_partitions=2))
     broker.publish("in/a", b'{"C":"21.5"}')
     broker.flush()
-    installation = Installation(tmp_path)
+    installation = Installation(tmp_path, oldest_python())
     installation.install("--no-index", small_wheel)
     (job := tmp_path / "job").mkdir()
     for name, text in {"contracts": "SCHEMA = 'c double'", "sinks": "PREFIX = 'out/'"}.items():
@@ -78,7 +82,7 @@ def test_a_job_reads_and_writes_beside_its_own_packages(small_wheel, kafka, uniq
     done = subprocess.run(
         [installation.bin / "python", "job.py", json.dumps(SETTINGS), json.dumps(cluster)],
         cwd=job,
-        env=installation.environment | {"PYTHONPATH": str(installed(f"pyspark=={OLDEST}"))},
+        env=installation.environment | older_java() | {"PYTHONPATH": str(installed(f"pyspark=={OLDEST}"))},
         capture_output=True,
         text=True,
     )

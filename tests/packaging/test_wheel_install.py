@@ -1,7 +1,5 @@
 """The wheel with only the `embedded` extra runs the whole broker."""
 
-from __future__ import annotations
-
 import json
 import time
 import zipfile

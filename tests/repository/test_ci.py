@@ -1,7 +1,5 @@
 """Every CI run includes the tests of the main failures, the upgrade and the wheel."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

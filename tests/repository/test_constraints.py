@@ -1,7 +1,5 @@
 """deploy/constraints.txt pins what setup.cfg declares, and every make target installs those versions."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 
@@ -17,9 +15,9 @@ CONSTRAINTS = "deploy/constraints.txt"
 LINES = [line for line in (wheel.SOURCE / CONSTRAINTS).read_text().splitlines() if not line.startswith("#")]
 
 
-def pinned_versions(python="3.11.2"):
-    """Distribution → version, for that Python on Linux."""
-    platform = {"python_full_version": python, "sys_platform": "linux"}
+def pinned_versions():
+    """Distribution → version, on Linux."""
+    platform = {"sys_platform": "linux"}
     pins = [pin for pin in map(Requirement, LINES) if pin.marker is None or pin.marker.evaluate(platform)]
     return {pin.name: str(pin.specifier).removeprefix("==") for pin in pins}
 
@@ -30,9 +28,8 @@ def test_each_line_is_an_exact_version_without_a_source():
         assert not pin.extras, "pip refuses extras in constraints"
 
 
-@pytest.mark.parametrize("python", ["3.11.2", "3.12.0", "3.13.0", "3.14.0"])
-def test_the_pins_meet_every_declared_requirement(python):
-    versions = pinned_versions(python)
+def test_the_pins_meet_every_declared_requirement():
+    versions = pinned_versions()
     extras = set(wheel.settings()["options.extras_require"])
     for requirement in map(Requirement, declared(extras)):
         name = canonicalize_name(requirement.name)

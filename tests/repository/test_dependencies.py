@@ -3,8 +3,6 @@
 These checks run offline; `make audit` looks for known vulnerabilities.
 """
 
-from __future__ import annotations
-
 import ast
 import configparser
 import sys

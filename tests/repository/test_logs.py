@@ -1,7 +1,5 @@
 """No payload or secret is passed to a logger."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The groups in tests/sharing.py match the tests, and the workers get them in the right order."""
 
-from __future__ import annotations
-
 from collections import deque
 from random import Random
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """A test's view of Kafka: create topics, write records as a gateway does, read what the router wrote."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Fixtures of the router's tests: one Spark session for all, and row builders that name only what matters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Row builders: each row says only what its test is about."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pyspark.sql import DataFrame, SparkSession

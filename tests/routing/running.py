@@ -1,7 +1,5 @@
 """A router that runs in this process, on the tests' Spark session."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The router with a large backlog, high fan-out, and gaps in the offsets."""
 
-from __future__ import annotations
-
 import json
 from itertools import pairwise
 from pathlib import Path

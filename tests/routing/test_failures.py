@@ -1,7 +1,5 @@
 """Classifying query failures from Spark's and Kafka's error text."""
 
-from __future__ import annotations
-
 import pytest
 
 from routing.failures import Failure

@@ -1,7 +1,5 @@
 """The job as a process: the command line, and failover between routers that share no disk (I4)."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """The router's plan on Spark finds the recipients that plain Python finds. `make test` runs it in full."""
 
-from __future__ import annotations
-
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from pyspark.sql import SparkSession

@@ -1,7 +1,5 @@
 """Batch and streaming plans route every kind and QoS as the contracts specify, on a real Kafka."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The whole plan on a batch: routing results, and tolerance of malformed records."""
 
-from __future__ import annotations
-
 import json
 import threading
 from typing import Any

@@ -1,7 +1,5 @@
 """Parsing log positions, and resolving them on a real log."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """How records are written."""
 
-from __future__ import annotations
-
 import socket
 
 from kafkaio.offsets import Offsets

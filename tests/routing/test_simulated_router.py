@@ -1,7 +1,5 @@
 """The simulation's router (tests/simulation/routes.py) has the real table's rows, and writes what Spark writes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -1,7 +1,5 @@
 """`make simulate`: runs one seed, or searches."""
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

@@ -1,7 +1,5 @@
 """The clients that only seeds have. The others are those of a chaos run."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Starts the cluster's processes, and starts again each one that ends."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Seeds run in another interpreter, because the simulation replaces its threads, clocks and sockets."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """What goes wrong in a seed. A fault is a coroutine function that takes a `Stage`, and returns once it is lifted."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A feature publishes below `ROOT/<its name>`, so that features cannot hide each other's losses.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 

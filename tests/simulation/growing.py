@@ -1,7 +1,5 @@
 """`sluicemq topics grow` on the model of Kafka, which has no counterpart of kafka-python's admin client."""
 
-from __future__ import annotations
-
 import logging
 
 from admin.backup.logs import Logs

@@ -1,7 +1,5 @@
 """Clients that act in the very moment in which a guarantee is at risk. Random timing would seldom meet it."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

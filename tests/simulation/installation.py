@@ -1,7 +1,5 @@
 """Turns this interpreter into the simulation. There is no way back, so it needs a process of its own."""
 
-from __future__ import annotations
-
 import functools
 import importlib
 import os

@@ -3,8 +3,6 @@
 A violation that one of them explains does not stop a search, and is an expected failure in the tests.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

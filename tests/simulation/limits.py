@@ -1,7 +1,5 @@
 """The product's internal pages and batches, and sizes at which a seed's few messages exceed them."""
 
-from __future__ import annotations
-
 import sys
 
 from contracts.read_ahead import ReadAheadBudget

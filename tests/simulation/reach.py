@@ -1,7 +1,5 @@
 """Finds the lines of the coordinator and the gateway that no seed runs."""
 
-from __future__ import annotations
-
 import ast
 import tempfile
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Turns a run into text: its first violation with a short timeline, or everything that has happened."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from functools import partial

@@ -1,7 +1,5 @@
 """Kafka's log cleaner, as early as the guarantees allow: they assume that no reader falls behind the retention."""
 
-from __future__ import annotations
-
 from bench.chaos.history import NEVER
 from contracts.consumer_groups import sessions_group, shares_group
 from contracts.partitioner import partition_of

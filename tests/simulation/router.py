@@ -1,7 +1,5 @@
 """The router job as a plain loop: generations that overlap, the real drain barrier, and a position in Kafka."""
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import closing, suppress

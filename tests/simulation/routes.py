@@ -1,7 +1,5 @@
 """What the router writes for a record, in plain Python. tests/routing compares it with the Spark plan."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

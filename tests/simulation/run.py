@@ -1,7 +1,5 @@
 """Runs one seed to its end, and judges it. An interpreter can do that once."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import io

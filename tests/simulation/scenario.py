@@ -3,8 +3,6 @@
 Most things are left out of most seeds. Those that remain then meet often, which uniform choices would not achieve.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """Runs each seed in a fork of its own, so that none sees what another has left behind."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import select

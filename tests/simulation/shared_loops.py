@@ -1,7 +1,5 @@
 """I27: a loop that serves many clients never reads the store or scans a log. A seed fails if one does."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import traceback

@@ -1,7 +1,5 @@
 """The session sink without Spark: it reads the persisted log, and passes it to the sink's own folding."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 

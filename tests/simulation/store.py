@@ -1,7 +1,5 @@
 """The real SQL session store, on one SQLite database in memory. Its calls take time, and it can be away."""
 
-from __future__ import annotations
-
 import functools
 
 from sqlalchemy import StaticPool, make_url

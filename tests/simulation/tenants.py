@@ -1,7 +1,5 @@
 """Two tenants whose clients have the same ids and topics. Each has a history of its own, which is judged alone."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Names for what a seed has, by which a search selects its seeds."""
 
-from __future__ import annotations
-
 import itertools
 
 from bench.chaos.plan import SubscriberPlan

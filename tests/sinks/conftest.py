@@ -1,7 +1,5 @@
 """Fixtures of the sink's tests: the log on a real Kafka, and each kind of store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest

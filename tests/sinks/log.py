@@ -1,7 +1,5 @@
 """Writes the persisted log like the router and gateways, and computes the expected store content."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

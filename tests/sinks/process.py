@@ -1,7 +1,5 @@
 """A sink's job as a real process."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Writes `tbmq.msg.all` like the gateways and router, and records what was written."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass, field
 

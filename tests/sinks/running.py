@@ -1,7 +1,5 @@
 """Runs a sink in-process on the tests' Spark session, and inspects its store."""
 
-from __future__ import annotations
-
 import sqlite3
 import threading
 import time

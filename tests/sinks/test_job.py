@@ -1,7 +1,5 @@
 """The job as a process: the command line, and kill -9 in the middle of the log."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """End offsets, and their comparison with stored positions."""
 
-from __future__ import annotations
-
 import pytest
 
 from kafkaio import KafkaConnection

@@ -1,7 +1,5 @@
 """Sink metrics and health checks, with a fake destination and Kafka."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping
 from types import SimpleNamespace

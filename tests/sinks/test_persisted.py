@@ -1,7 +1,5 @@
 """The session sink on a real Kafka and real stores, including failures."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The rate-limited progress summary."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

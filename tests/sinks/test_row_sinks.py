@@ -1,7 +1,5 @@
 """The message and statistics sinks on a real Kafka: exactly-once across crashes."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections import Counter

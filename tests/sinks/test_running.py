@@ -1,7 +1,5 @@
 """Sinks in one process fail independently, unless the JVM exits."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from unittest.mock import MagicMock

@@ -1,7 +1,5 @@
 """The command line of `sinks.several`; tests/admin/stack/test_sink.py covers the writes."""
 
-from __future__ import annotations
-
 from unittest.mock import MagicMock
 
 import pytest

@@ -1,7 +1,5 @@
 """What the sinks' processes load."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

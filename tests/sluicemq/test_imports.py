@@ -1,7 +1,5 @@
 """What importing the package needs, and what it says about a user's module that hides one of ours."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

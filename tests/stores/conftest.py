@@ -1,7 +1,5 @@
 """One server of each kind for all tests of the stores, and an empty store on it for each test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Records and batches with only what matters to a test."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from contracts.persisted_log import PartitionBatch, PartitionFold

@@ -1,7 +1,5 @@
 """Real stores for tests: servers on random ports, in folders of their own, that can be stopped and started again."""
 
-from __future__ import annotations
-
 import getpass
 import itertools
 import os

@@ -1,7 +1,5 @@
 """What only MySQL and MariaDB need: timeouts, and the stores that do not support them."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Store URLs: supported forms, errors and redaction."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import threading

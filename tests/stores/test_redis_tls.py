@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing
 import pytest
 import redis
 
+from bench.certificates import write_certificates
 from stores import StoreUnavailableError, open_store
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.stores.rows import message, offsets, write
@@ -90,3 +91,11 @@ def test_servers_announce_names_or_the_name_is_not_checked(topology, start, auth
     announce_names()
     with closing(open_store(url)) as store:
         assert offsets(store) == [0]
+
+
+def test_an_authority_needs_no_key_usage(start, tmp_path):
+    """As `openssl req -x509` makes them. Python's default settings reject it."""
+    files = write_certificates(tmp_path)
+    port, _ = start(f"tls-cert-file {files.broker}\ntls-key-file {files.broker}\ntls-auth-clients no")
+    with closing(open_store(f"rediss://127.0.0.1:{port}?ssl_ca_certs={files.authority}")) as store:
+        write(store, message(0))

@@ -1,7 +1,5 @@
 """The `Store` contract, tested on every backend."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Scrapes a process's metrics and health, as Prometheus and Kubernetes do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass

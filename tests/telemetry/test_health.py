@@ -1,7 +1,5 @@
 """Health checks, including those that hang or raise."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

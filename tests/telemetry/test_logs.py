@@ -1,7 +1,5 @@
 """Log formats and escaping."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

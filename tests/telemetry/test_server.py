@@ -1,7 +1,5 @@
 """What the small HTTP server answers."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Telemetry settings: precedence and error messages."""
 
-from __future__ import annotations
-
 import argparse
 
 import pytest

@@ -1,7 +1,5 @@
 """A frozen process finds out before it acts; a busy event loop is not a freeze."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

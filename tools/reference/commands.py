@@ -1,7 +1,5 @@
 """The command-line reference."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Formats help texts and default values as Markdown."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The pages that have generated blocks. Text outside the blocks is edited directly."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Describes the Typer commands and the Spark jobs' argparse parsers in one form."""
 
-from __future__ import annotations
-
 import argparse
 import inspect
 from collections.abc import Iterator

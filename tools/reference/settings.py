@@ -1,7 +1,5 @@
 """One table for each section of the settings catalog."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Iterator

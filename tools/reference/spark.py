@@ -1,7 +1,5 @@
 """The reference of `sluicemq.spark`, from its signatures and docstrings."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

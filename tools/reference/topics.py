@@ -1,7 +1,5 @@
 """How many topics and partitions a deployment needs."""
 
-from __future__ import annotations
-
 from contracts.kafka_topics import KafkaTopics
 from tools.reference.markdown import table
 

@@ -1,7 +1,5 @@
 """List the audit trail."""
 
-from __future__ import annotations
-
 from fastapi import APIRouter
 
 from admin.api.caller import Administrator, AppServices

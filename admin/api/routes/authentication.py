@@ -1,7 +1,5 @@
 """The order and settings of authentication providers. Secrets are write-only."""
 
-from __future__ import annotations
-
 import json
 from http import HTTPStatus
 from typing import Any

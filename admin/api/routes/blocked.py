@@ -1,7 +1,5 @@
 """Blocked and unauthorized clients."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from fastapi import APIRouter, Query

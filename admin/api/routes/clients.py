@@ -1,7 +1,5 @@
 """List, inspect and disconnect clients, and clear their sessions."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """MQTT client credentials and their authorization rules."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """List, read and resend the dead letters of a bridge or webhook."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from itertools import islice
 from typing import Annotated

@@ -1,7 +1,5 @@
 """List and cancel delayed messages."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated
 

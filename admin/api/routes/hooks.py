@@ -1,7 +1,5 @@
 """The router's transformations and rules."""
 
-from __future__ import annotations
-
 from fastapi import APIRouter
 from pydantic import BaseModel
 

@@ -1,7 +1,5 @@
 """Kafka topics and their consumers."""
 
-from __future__ import annotations
-
 from fastapi import APIRouter
 
 from admin.api.caller import Viewer

@@ -1,7 +1,5 @@
 """Publish a message."""
 
-from __future__ import annotations
-
 from fastapi import APIRouter
 
 from admin.api.caller import AppServices, Clients, Operator

@@ -1,7 +1,5 @@
 """The cluster overview, nodes, routers, sinks, integrations and historical statistics."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from http import HTTPStatus

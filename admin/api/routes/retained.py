@@ -1,7 +1,5 @@
 """List, read and delete retained messages."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """The route test: which subscribers would receive a message, and why one client would not."""
 
-from __future__ import annotations
-
 import sys
 from typing import Annotated
 

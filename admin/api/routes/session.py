@@ -1,7 +1,5 @@
 """Login sessions."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Shared-subscription topics for APPLICATION clients, in Kafka and in the identity database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Read the message store."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import APIRouter, Query

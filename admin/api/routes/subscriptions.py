@@ -1,7 +1,5 @@
 """List subscriptions, and change them on a client's behalf."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated, Literal
 

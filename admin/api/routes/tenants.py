@@ -1,7 +1,5 @@
 """The tenants of a cluster, and their limits."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from fastapi import APIRouter

@@ -1,7 +1,5 @@
 """The tree of MQTT topics, live."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import APIRouter, Query

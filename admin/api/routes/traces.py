@@ -1,7 +1,5 @@
 """Start, read and stop message traces."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Admin users and their API tokens."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated
 

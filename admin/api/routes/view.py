@@ -1,7 +1,5 @@
 """The status of the API's in-memory view of the cluster."""
 
-from __future__ import annotations
-
 from fastapi import APIRouter
 from pydantic import BaseModel
 

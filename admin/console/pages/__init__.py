@@ -1,7 +1,5 @@
 """The console's pages, one module per resource."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 NAMES = (

@@ -1,7 +1,5 @@
 """The audit trail."""
 
-from __future__ import annotations
-
 from admin.console.listing import Cell, Column, Listing, paged
 from admin.console.shell import console_page
 from admin.console.view import View

@@ -1,7 +1,5 @@
 """The authorization test page."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.fields import choice_field, text_field, typed

@@ -1,7 +1,5 @@
 """The pages for blocked and unauthorized clients."""
 
-from __future__ import annotations
-
 import time
 
 from nicegui import ui

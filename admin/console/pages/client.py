@@ -1,7 +1,5 @@
 """A client's page: state, subscriptions and actions."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """Confirmed actions on a client, shared by the client list and the client's page."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from nicegui import ui

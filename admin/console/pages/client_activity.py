@@ -1,7 +1,5 @@
 """The part of a client's page that its node supplies: traffic, drops and refusals."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """The subscription editor on a client's page."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.dialogs import confirm_removal, form_dialog

@@ -1,7 +1,5 @@
 """The list of client sessions."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """The list of MQTT client credentials."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.api.app import PREFIX

@@ -1,7 +1,5 @@
 """The form for basic, X.509 and SCRAM credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The form that imports credentials from CSV, and the report of an import."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from typing import Any

@@ -1,7 +1,5 @@
 """The dialog for the limits of credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The dead letters of one bridge or webhook."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The messages that wait to be published."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.dialogs import confirm_removal

@@ -1,7 +1,5 @@
 """Charts of gateway counters from the statistics store."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

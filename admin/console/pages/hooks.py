@@ -1,7 +1,5 @@
 """The router's transformations and rules, with their counts and errors."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.calls import ApiError

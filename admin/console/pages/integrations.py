@@ -1,7 +1,5 @@
 """The bridges, webhooks and Kafka integrations, from their workers' status records."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from nicegui import ui

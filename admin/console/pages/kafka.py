@@ -1,7 +1,5 @@
 """The pages for Kafka topics and consumer groups."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.dialogs import show_dialog

@@ -1,7 +1,5 @@
 """The dialog that shows a message's payload and properties."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any

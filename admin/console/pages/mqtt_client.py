@@ -1,7 +1,5 @@
 """An in-browser MQTT client for testing over WebSocket."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.calls import ApiError

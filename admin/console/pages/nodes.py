@@ -1,7 +1,5 @@
 """The cluster's nodes, from their status records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """The overview page: key figures, warnings and recent charts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A provider's settings form, generated from its JSON schema."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus

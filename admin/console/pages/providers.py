@@ -1,7 +1,5 @@
 """The order and settings of authentication providers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """The page that publishes a message through the API."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """List, read and delete retained messages."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.dialogs import confirm_removal

@@ -1,7 +1,5 @@
 """The route test page."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """The routers, and the active one's query and route table."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """Share groups, and the shared-subscription topics for APPLICATION clients."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from nicegui import ui

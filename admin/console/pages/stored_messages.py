@@ -1,7 +1,5 @@
 """The topics of the message store, and their messages by offset."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """All subscriptions of the cluster."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.console.fields import text_field

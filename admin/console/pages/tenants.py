@@ -1,7 +1,5 @@
 """The tenants, and their limits."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict
 from http import HTTPStatus

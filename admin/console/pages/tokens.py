@@ -1,7 +1,5 @@
 """API tokens."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from admin.api.path_names import encode_name

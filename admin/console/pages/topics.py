@@ -1,7 +1,5 @@
 """The tree of topics under a filter, with their last values and rates."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nicegui import ui

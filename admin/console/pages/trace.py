@@ -1,7 +1,5 @@
 """Follows messages live through gateways, Kafka and the router."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nicegui import ui

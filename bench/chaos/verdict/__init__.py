@@ -1,7 +1,5 @@
 """Judges a history by the guarantees of docs/guarantees.md. No I/O, and no knowledge of how the cluster is run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

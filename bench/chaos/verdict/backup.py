@@ -3,8 +3,6 @@
 A message was queued throughout the backup if the original cluster first delivered it afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bench.chaos.history import NEVER, Backup, Message, Session

@@ -1,7 +1,5 @@
 """Checks that a client whom no fault concerns is served at once, whatever other clients and the store do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bench.chaos.history import CONNACK, GATEWAY, KAFKA, NEVER, PUBACK, ROUTER, History, Wait

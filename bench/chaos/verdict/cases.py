@@ -1,7 +1,5 @@
 """What a check yields, and the table that sums it up."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Each event has its own bound, but frequent events could otherwise excuse a receiver that gets nothing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

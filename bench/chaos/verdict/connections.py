@@ -1,7 +1,5 @@
 """Checks what follows from the beginning and the end of a connection: its session and its will."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bench.chaos.history import ABANDONED, CLOCK_ERROR, DISCONNECTED, NEVER, Connection, Failure

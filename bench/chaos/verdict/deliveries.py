@@ -1,7 +1,5 @@
 """Checks that every publish is accepted, and that every delivery is one that its receiver may get."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bench.chaos.history import CLOCK_ERROR, GATEWAY, KAFKA, NEVER, Arrival, Message, Session

@@ -3,8 +3,6 @@
 The counts are totals, so they are compared with the totals of what the other checks have found missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import repeat
 from operator import attrgetter

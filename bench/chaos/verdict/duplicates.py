@@ -1,7 +1,5 @@
 """Checks that a session gets a message again only for a reason, and then in the original order."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Checks that an exclusive filter has one holder at a time, and is refused only while another client may have it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The exceptions that the verdict accepts. docs/development/chaos.md has the bounds of each."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import NamedTuple
 

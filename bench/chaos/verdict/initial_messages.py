@@ -1,7 +1,5 @@
 """Checks that a resumed session's queued messages precede the answers to its client's later packets (I15)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bench.chaos.history import Arrival, Connection

@@ -3,8 +3,6 @@
 A message is due after `DUE` healthy seconds, or as soon as a later one of its topic arrives.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from operator import attrgetter

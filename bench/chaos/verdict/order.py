@@ -1,7 +1,5 @@
 """Checks that each session gets the first copies of a topic's messages in order. QoS 0 has its own order."""
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Periods of time, and a clock that runs only in some of them."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
 from itertools import accumulate

@@ -3,8 +3,6 @@
 Each CONNECT has its own user name, by which a message names its connection.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """What waited in the queue of a DEVICE or a share group while nobody was connected, and what its limit could drop."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The receivers of a history: each session outside a share group, and each group as a whole."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

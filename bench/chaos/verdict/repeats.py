@@ -1,7 +1,5 @@
 """Finds the event behind each further copy of a message. Every event explains one copy of it at most."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple

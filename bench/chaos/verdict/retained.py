@@ -1,7 +1,5 @@
 """Checks that a SUBSCRIBE brings each topic's retained value once, and that values never go backwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import nextafter
 

@@ -3,8 +3,6 @@
 Messages are required from the SUBACK of a persistent member that never unsubscribes, and so keeps the group alive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import pairwise

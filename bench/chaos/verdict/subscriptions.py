@@ -3,8 +3,6 @@
 A change takes effect at some time between its packet and the next acknowledgement for its filter.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

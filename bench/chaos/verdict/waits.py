@@ -1,7 +1,5 @@
 """Checks that a healthy cluster keeps no client waiting: for a CONNACK, SUBACK or PUBACK, or to end a takeover."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reads a member's queue in portions, each for one transaction."""
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
@@ -103,7 +101,7 @@ class QueueReader:
         if not self._exists(self._topics.shares):
             raise KafkaNotReadyError(f"The Kafka topic {self._topics.shares} is missing")
 
-    def _of_application(self, read: Read) -> Generator[Message, None, None]:
+    def _of_application(self, read: Read) -> Generator[Message]:
         topic = self._topics.application(read.client_id)
         key = encode_key(read.client_id)
         wanted = read.wanted

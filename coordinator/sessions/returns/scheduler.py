@@ -1,7 +1,5 @@
 """Runs an owner's reads of queues in the background, so that no CONNECT waits for another client's queue (I27)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterator
 

@@ -7,8 +7,6 @@ An ended DEVICE's queue is cleared only with its last return, because the sink t
 persistent session would receive that queue, so its connection is not accepted before.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

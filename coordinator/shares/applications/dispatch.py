@@ -3,8 +3,6 @@
 A partition's state is committed together with its deliveries, and reloaded if the transaction fails.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from contracts import publish_record

@@ -4,14 +4,11 @@ The deliveries and the group's offsets are one transaction. Without a member the
 messages wait in the shared-subscription topic or go to other coordinators.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain
-
-from typing_extensions import override
+from typing import override
 
 from contracts import shared_record
 from contracts.application_shares import GroupDeduplication, consumer_group, share_target, source_of

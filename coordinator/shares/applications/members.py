@@ -1,7 +1,5 @@
 """A group's members at this coordinator's edges. The event loop writes them; the dispatcher's thread reads them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager

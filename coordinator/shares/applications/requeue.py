@@ -1,7 +1,5 @@
 """Addresses a message that a member was not sent to its shared-subscription topic, marked for its group."""
 
-from __future__ import annotations
-
 import time
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Runs a dispatcher for each APPLICATION share group that has a member at one of this coordinator's edges."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict, deque

@@ -5,8 +5,6 @@ A group that has members but no offsets is not new: Kafka has expired them, and 
 Two coordinators may try at once. They use the same transactional id and check again after fencing, so only one commits.
 """
 
-from __future__ import annotations
-
 import logging
 import shlex
 import time
@@ -84,7 +82,7 @@ class StartOffsets:
                     return True
                 try:
                     self._commit_ends(consumer, topic, partitions, group)
-                except (KafkaException, KafkaNotReadyError):
+                except KafkaException, KafkaNotReadyError:
                     if attempt == _ATTEMPTS:
                         raise
                     time.sleep(backoff.pause())

@@ -1,7 +1,5 @@
 """The facade of the access package. A node without providers and without an identity database does not load it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The identities of authenticated connections, and their expiry."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ A bounded number of authentications run concurrently. Among those of one client 
 one that finishes later is rejected as taken over, unless it turns out to be of another tenant.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import uuid

@@ -1,7 +1,5 @@
 """Rebuilds the provider chain when its settings change. If that fails, the previous chain stays active."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Applies the limits of stored credentials to this node's connections."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import islice
 

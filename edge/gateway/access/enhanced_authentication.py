@@ -1,7 +1,5 @@
 """Enhanced authentication (section 4.12, MQTT 5.0): data carried between a client and the provider of its method."""
 
-from __future__ import annotations
-
 import asyncio
 
 from edge.gateway.access.admitted import Admitted

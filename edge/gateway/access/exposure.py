@@ -1,7 +1,5 @@
 """Finds the listeners that accept unauthenticated clients from other machines."""
 
-from __future__ import annotations
-
 import ipaddress
 import logging
 from collections.abc import Callable, Mapping

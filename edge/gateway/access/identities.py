@@ -1,7 +1,5 @@
 """The identity of an authenticated connection."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from edge.mqtt.reason_codes import ReasonCode

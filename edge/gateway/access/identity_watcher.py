@@ -4,8 +4,6 @@ One small query polls the revisions; credentials, blocks and providers are read 
 providers apply to new connections only.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 The queue is bounded, because clients control how often they retry. A database outage only loses entries.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

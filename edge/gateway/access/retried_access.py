@@ -3,8 +3,6 @@
 Providers and blocks are stored there, so every CONNECT is rejected until they are loaded.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A waiting socket costs its descriptor and about 300 bytes. Handshakes begin only for free places.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import OrderedDict

@@ -4,8 +4,6 @@ A connect has a place only while the cluster owes the client something: its CONN
 to its first packets. While it waits for the client or for an authentication service, it holds none.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import OrderedDict, deque

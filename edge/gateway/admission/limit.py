@@ -9,8 +9,6 @@ message of a connected client needs several of its iterations, and if clients le
 The limit counts ordinary connects, which bring a SUBSCRIBE and a publish. While clients bring more, fewer fit into it.
 """
 
-from __future__ import annotations
-
 from statistics import median
 
 from sluicemq.kafka.timeouts import RoundTrip

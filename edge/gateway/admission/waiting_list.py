@@ -5,14 +5,9 @@ holds only among recent arrivals. The overdue ones follow, newest first, and the
 so that a patient client does not starve.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator
 from itertools import chain
-from typing import Generic, TypeVar
-
-Item = TypeVar("Item")
 
 RECENT_SECONDS = 0.25
 """How long a client counts as recent. In an overload, everybody who is served has waited this long.
@@ -25,7 +20,7 @@ BRIEF_SECONDS = 0.1
 """A shorter wait is no overload, so the CONNECT takes effect even if its client has closed (I15)."""
 
 
-class WaitingList(Generic[Item]):
+class WaitingList[Item]:
     """Every operation takes constant time per item."""
 
     def __init__(self) -> None:

@@ -1,7 +1,5 @@
 """Spreads the ends of many connections over time, so that connected clients are served meanwhile (I21)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

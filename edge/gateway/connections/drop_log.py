@@ -1,7 +1,5 @@
 """Counts dropped messages, and logs those of slow clients at a limited rate."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

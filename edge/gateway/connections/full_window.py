@@ -6,8 +6,6 @@ the client acknowledges in a quarter of its keep alive. Each acknowledgement wid
 in every round trip.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Protocol

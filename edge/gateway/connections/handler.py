@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from edge.mqtt.events import (
     AuthReceived,
@@ -17,10 +17,7 @@ if TYPE_CHECKING:
     from edge.mqtt.packets import Publish
 
 
-ConnectionT = TypeVar("ConnectionT", contravariant=True)
-
-
-class Handler(Protocol[ConnectionT]):
+class Handler[ConnectionT](Protocol):
     """Implemented by `edge.gateway.connection_events`."""
 
     def about_to_read(self) -> None:

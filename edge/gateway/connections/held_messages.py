@@ -3,8 +3,6 @@
 Once one message waits, all later ones wait behind it, because an ordering key can span topics (I3).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The packets wait in the core's backlog while those messages move, however many t
 stop, because the client may be waiting for an answer before it reads or acknowledges any more.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Combines the socket writes of one loop iteration."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Protocol
 

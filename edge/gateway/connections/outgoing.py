@@ -1,7 +1,5 @@
 """Converts a Kafka record to a message for the MQTT core."""
 
-from __future__ import annotations
-
 from contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
 from contracts.wall_clock import epoch_ms
 from edge.mqtt.message import OutgoingMessage

@@ -1,9 +1,6 @@
 """Reads a client's certificate chain for authentication."""
 
-from __future__ import annotations
-
 import ssl
-from typing import Any, cast
 
 
 def peer_chain(connection: ssl.SSLObject | ssl.SSLSocket | None) -> tuple[bytes, ...]:
@@ -18,15 +15,4 @@ def peer_chain(connection: ssl.SSLObject | ssl.SSLSocket | None) -> tuple[bytes,
     own = connection.getpeercert(binary_form=True) if connection else None
     if connection is None or own is None:
         return ()
-    found: list[Any] | None
-    if hasattr(connection, "get_verified_chain"):  # Python 3.13
-        found = connection.get_verified_chain()
-    else:  # the same, before it was documented
-        found = cast(Any, connection)._sslobj.get_verified_chain()
-    return tuple(_der(each) for each in found or [own])
-
-
-def _der(certificate: Any) -> bytes:
-    if isinstance(certificate, bytes):
-        return certificate
-    return ssl.PEM_cert_to_DER_cert(certificate.public_bytes())
+    return tuple(connection.get_verified_chain() or [own])

@@ -1,7 +1,5 @@
 """Counts each client's records in flight, so that a CONNACK or a connection's end can wait for them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

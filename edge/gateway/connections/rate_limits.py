@@ -1,7 +1,5 @@
 """The rate limits that a connection carries; `edge.gateway.limits` implements them."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

@@ -1,7 +1,5 @@
 """The node's connections, from their authenticated CONNECT until their session is released."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from edge.gateway.connections.connection import Connection

@@ -1,7 +1,5 @@
 """Sends session events to the owner of a client id."""
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 

@@ -5,8 +5,6 @@
 The owner receives `ConnectionEnded` after ENDING, so the client's next connection follows all writes of this one.
 """
 
-from __future__ import annotations
-
 import time
 import uuid
 from dataclasses import dataclass, field

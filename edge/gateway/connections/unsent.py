@@ -3,8 +3,6 @@
 It is kept outside the transports, so that subscribers share a message's bytes and QoS 0 can still be dropped.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from typing import Protocol

@@ -4,8 +4,6 @@ No log has a clean session's queue, so a session that does not fit ends, as when
 share a message, which makes a running total costly. The queues are measured instead, whenever they may have grown much.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterable

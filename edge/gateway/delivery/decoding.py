@@ -1,7 +1,5 @@
 """Decodes and encodes a broadcast once for all recipients that get it in one iteration of the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 
 from contracts import publish_record

@@ -4,8 +4,6 @@ It drops the router's duplicates (I4) and merges a client's overlapping filters 
 counted and skipped, and a slow client costs bounded memory (I10).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from array import array

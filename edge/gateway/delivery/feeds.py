@@ -4,12 +4,9 @@ Each kind of feed decides DUP by itself. If a node was lost, a DEVICE's feed gue
 backlog and the free packet ids; an APPLICATION's guesses as it reads, and must list offsets that it has not read yet.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Generic, TypeVar
 
 from contracts.persisted_record import Message
 from edge.gateway.connections.client_state import SessionFeed
@@ -22,10 +19,8 @@ from edge.gateway.delivery.sender import Sender
 from edge.gateway.matching.local import LocalSubscriptions
 from sluicemq.kafka.timeouts import round_trip
 
-FeedT = TypeVar("FeedT", bound=SessionFeed)
 
-
-class Feeds(Generic[FeedT]):
+class Feeds[FeedT: SessionFeed]:
     """The feeds of one client type."""
 
     def __init__(

@@ -4,8 +4,6 @@ Once begun, a message must stay in memory until its socket has taken it. A conne
 with a claim. A broadcast's payload is held and counted once, so a slow fleet leaves the room to others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import OrderedDict

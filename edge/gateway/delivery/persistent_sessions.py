@@ -1,7 +1,5 @@
 """Resumes a granted session before CONNACK, and detaches it when the connection ends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

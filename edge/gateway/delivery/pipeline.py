@@ -1,7 +1,5 @@
 """Connects the node's downlinks and its APPLICATIONs' topics to its clients."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from contracts.probe_record import ProbeAnswer

@@ -1,7 +1,5 @@
 """The messages that a persistent session's feed has got and not sent, within the node's budget (I24). No I/O."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ The node only names them to the session's owner, which returns them to their gro
 client [MQTT-3.10.4-3], [MQTT-4.8.2-5].
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections import deque
 from collections.abc import Callable, Container, Sequence

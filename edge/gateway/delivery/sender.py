@@ -1,7 +1,5 @@
 """Sends a persistent session's messages, with packet ids derived from their offsets."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping

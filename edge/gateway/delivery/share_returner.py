@@ -1,7 +1,5 @@
 """Returns the undelivered messages of clean sessions to their share groups, whose dispatchers choose again."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from contracts.link.port import Link, Log

@@ -9,8 +9,6 @@ does no harm at that QoS. An exchange at QoS 2 must keep its id, so the connecti
 connection gets the forgotten message again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

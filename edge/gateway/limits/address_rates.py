@@ -1,7 +1,5 @@
 """Limits the rate of new connections, from each address. Pure."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 

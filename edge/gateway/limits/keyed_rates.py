@@ -1,7 +1,5 @@
 """Rate limits by client id or address, which are dropped when idle. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from weakref import WeakValueDictionary
 

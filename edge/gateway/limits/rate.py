@@ -3,8 +3,6 @@
 Each window stores only the time at which its bucket is full again (the generic cell rate algorithm).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from configuration.rates import Window

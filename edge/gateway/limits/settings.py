@@ -1,7 +1,5 @@
 """The validated limit settings."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from pydantic import field_validator

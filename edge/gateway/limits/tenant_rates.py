@@ -1,7 +1,5 @@
 """The publish rates that the clients of each tenant share on this node."""
 
-from __future__ import annotations
-
 import logging
 
 from configuration.rates import parse_windows

@@ -3,8 +3,6 @@
 It corrects `contracts.wall_clock`, and dates the uplink's records and the CONNECTs that arrive late (I7).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

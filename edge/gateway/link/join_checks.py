@@ -1,7 +1,5 @@
 """What a remote edge checks before and after it joins the cluster."""
 
-from __future__ import annotations
-
 from configuration.cluster_settings import client_type_settings
 from contracts.link.leases import CheckSettings, ClusterInfo
 from contracts.link.port import Link

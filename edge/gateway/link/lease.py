@@ -1,7 +1,5 @@
 """A remote edge's membership of the cluster. While it holds the lease, its clients keep their sessions."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

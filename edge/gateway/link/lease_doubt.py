@@ -7,8 +7,6 @@ elsewhere at once, and their next messages could overtake those that are still i
 A coordinator answers a query only while the lease lasts. So after a long silence, the edge asks one first.
 """
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

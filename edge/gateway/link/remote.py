@@ -1,20 +1,16 @@
 """The link of an edge whose coordinator is another process: it writes the uplink and reads the event topic."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from typing import Any, get_args
-
-from typing_extensions import override
+from typing import Any, get_args, override
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.envelope import Envelope, read_envelope
 from contracts.link.leases import Committed, LeaseExpired, Serving
-from contracts.link.messages import AnswerT, CoordinatorChanged, Event, EventT, Query, Request
+from contracts.link.messages import CoordinatorChanged, Event, Query, Request
 from contracts.link.port import Done, InboundMessage, Link, Log
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.link.lease_doubt import LeaseDoubt
@@ -91,11 +87,11 @@ class RemoteLink(Link):
         self._uplink.request(request, self._epoch)
 
     @override
-    def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
+    def ask[AnswerT: Event](self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
         self._queries[self._uplink.request(query, self._epoch)] = query, answered
 
     @override
-    def listen(self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
+    def listen[EventT: Event](self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
         self._kinds[kind.__name__] = kind
         self._listeners[kind].append(listener)
 

@@ -1,7 +1,5 @@
 """Kafka clients' settings for a slow or metered link. They trade a slower broker failover for little idle traffic."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Writes an edge's uplink: one ordered log of numbered records."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """A socket from `accept` until its connection reads it: PROXY header, first bytes, and TLS handshake."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import select
@@ -105,7 +103,7 @@ class AcceptedSocket:
                 return
             if not self._socket.recv(1, socket.MSG_PEEK):
                 raise ConnectionResetError("the client disconnected without sending anything")
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             if self._timer is None:
                 self._timer = port.loop.call_later(port.guards.silence_timeout, self._fail, TimeoutError())
                 port.loop.add_reader(self._socket.fileno(), self.read_start)
@@ -134,7 +132,7 @@ class AcceptedSocket:
         try:
             framer.feed(self._socket.recv(_PEEK_BYTES, socket.MSG_PEEK))
             has_connect = framer.next_frame() is not None
-        except (OSError, RemoteProtocolError):
+        except OSError, RemoteProtocolError:
             return False
         return framer.buffered > 0 if has_connect else framer.buffered == _PEEK_BYTES
 

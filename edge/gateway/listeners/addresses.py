@@ -1,7 +1,5 @@
 """Which networks a client is in, and its address behind HTTP proxies. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

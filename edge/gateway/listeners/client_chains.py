@@ -4,8 +4,6 @@ OpenSSL checks intermediate CAs for revocation only if every CA has a list. It c
 resumes a session by its id, and Python cannot turn that off.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ssl
 import time

@@ -1,7 +1,5 @@
 """Keeps clients from using up the file descriptors that Kafka, the store and the health checks need."""
 
-from __future__ import annotations
-
 import logging
 import resource
 import sys

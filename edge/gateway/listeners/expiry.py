@@ -1,12 +1,10 @@
 """When the listeners' certificates and revocation lists expire, for Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
+from typing import override
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
-from typing_extensions import override
 
 from telemetry.node.counted import PREFIX
 

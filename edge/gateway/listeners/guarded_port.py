@@ -4,8 +4,6 @@ It accepts sockets itself. The event loop's server would read each at once, also
 handshakes, and with uvloop accepts only one socket per iteration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging
@@ -185,7 +183,7 @@ class GuardedPort:
         for _ in range(_MAX_ACCEPTS):
             try:
                 client, address = opened.accept()
-            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+            except BlockingIOError, InterruptedError, ConnectionAbortedError:
                 return
             except OSError as error:  # out of descriptors or memory; an immediate retry would spin
                 remedy = "; raise the hard limit (ulimit -Hn)" if error.errno == errno.EMFILE else ""

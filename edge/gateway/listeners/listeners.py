@@ -1,7 +1,5 @@
 """A gateway's open ports."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

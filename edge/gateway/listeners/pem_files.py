@@ -1,12 +1,9 @@
 """Reads the certificates and revocation lists of a PEM file that OpenSSL has accepted."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from cryptography import x509
 
@@ -14,8 +11,6 @@ log = logging.getLogger(__name__)
 
 UNREADABLE = (ValueError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType)
 """What `cryptography` raises where OpenSSL accepts a little more."""
-
-_Item = TypeVar("_Item", x509.Certificate, x509.CertificateRevocationList)
 
 
 def certificates_in(path: Path) -> list[x509.Certificate]:
@@ -28,7 +23,9 @@ def lists_in(path: Path) -> list[x509.CertificateRevocationList]:
     return _items(path, b"X509 CRL", x509.load_pem_x509_crl)
 
 
-def _items(path: Path, label: bytes, load: Callable[[bytes], _Item]) -> list[_Item]:
+def _items[Item: (x509.Certificate, x509.CertificateRevocationList)](
+    path: Path, label: bytes, load: Callable[[bytes], Item]
+) -> list[Item]:
     items = []
     for block in re.findall(
         rb"-----BEGIN %b-----.*?-----END %b-----" % (label, label), path.read_bytes(), re.DOTALL

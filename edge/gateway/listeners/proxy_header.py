@@ -3,8 +3,6 @@
 It never asks for a byte beyond the header. It is strict, so that client data cannot pass for a header.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from ipaddress import AddressValueError, IPv4Address, IPv6Address

@@ -4,12 +4,10 @@ OpenSSL consults one list for a certificate: the newest valid one of its issuer 
 x509_vfy.c). So each list that it might choose must be complete.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import permutations
-from typing import TypeVar, cast
+from typing import cast
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -18,7 +16,6 @@ from cryptography.x509 import Certificate, CertificateRevocationList
 
 from edge.gateway.listeners.validity import Validity
 
-_Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 _MAY_BE_CRITICAL = (x509.IssuingDistributionPoint, x509.AuthorityKeyIdentifier)
 
 
@@ -113,11 +110,13 @@ def _is_signed_by(crl: CertificateRevocationList, authority: Certificate) -> boo
         return is_legacy or crl.is_signature_valid(
             cast(CertificateIssuerPublicKeyTypes, authority.public_key())
         )
-    except (UnsupportedAlgorithm, TypeError, ValueError):
+    except UnsupportedAlgorithm, TypeError, ValueError:
         return True
 
 
-def _extension(item: Certificate | CertificateRevocationList, kind: type[_Extension]) -> _Extension | None:
+def _extension[Extension: x509.ExtensionType](
+    item: Certificate | CertificateRevocationList, kind: type[Extension]
+) -> Extension | None:
     return next((extension.value for extension in item.extensions if isinstance(extension.value, kind)), None)
 
 

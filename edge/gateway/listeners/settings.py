@@ -1,7 +1,5 @@
 """The listeners' validated settings."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 from typing import Self
 

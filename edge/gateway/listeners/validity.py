@@ -1,7 +1,5 @@
 """When a certificate, or a CA's revocation list, lets clients connect. Times are Unix seconds."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 It is the socket's protocol and the connection's transport, so deadlines and back-pressure work as over TCP.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from http import HTTPStatus
@@ -229,7 +227,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             self._connection.undecoded_changed(len(websocket.reader.buffer))
         elif not self._is_closing:  # the client closed it, or broke a rule
             if isinstance(error := websocket.parser_exc, PayloadTooBig):
-                self._connection.log_oversize((error.size or 0) + (error.cur_size or 0))
+                self._connection.log_oversize((error.size or 0) + (error.current_size or 0))
             self._end()
 
     def _answer_pings(self) -> None:

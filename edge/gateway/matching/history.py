@@ -5,8 +5,6 @@ chose before a change that the client has made since, so both paths ask `contrac
 subscriptions it may have had. If those allow either path, the first to bring the message delivers it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -12,8 +12,6 @@ race the copy is the newer one, and a live message from before it is left out.
 No I/O; only the most recent topics are remembered, and passed on to the next connection.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

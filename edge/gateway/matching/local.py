@@ -3,21 +3,16 @@
 A routed record names its filter, so delivery is one lookup. Finding all filters of a topic takes one per shape in use.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
 from types import MappingProxyType
-from typing import Generic, TypeVar
 
 from contracts import session_event
 from contracts.routed_record import includes
 from contracts.shared_record import is_group
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
-
-Subscriber = TypeVar("Subscriber")
 
 _NOBODY: Mapping[object, Subscription]
 _CACHED_TOPICS = 10_000  # topics whose matches are cached until a filter is added or removed
@@ -90,7 +85,7 @@ FindSubscriptions = Callable[[str | None, str], Mapping[str, Subscription]]
 _NOBODY = MappingProxyType({})
 
 
-class LocalSubscriptions(Generic[Subscriber]):
+class LocalSubscriptions[Subscriber]:
     """Filter → subscriber → subscription, and each subscriber's filters."""
 
     def __init__(self) -> None:

@@ -5,8 +5,6 @@ If this node reads it only after the move, the client may have had it. Nothing t
 lost while a client is away. So the session gets nothing from the downlink that was published before the move.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 

@@ -4,15 +4,11 @@ It gets the highest QoS and all subscription identifiers. The router writes cons
 the first serves every client that holds several.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from contracts.routed_record import Route
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
-
-Subscriber = TypeVar("Subscriber")
 
 _SERVED = ()
 _MERGED = [[Subscription(qos, retain_as_published=flag) for flag in (False, True)] for qos in range(3)]
@@ -67,7 +63,7 @@ def at_highest_qos(
     return MergedSubscription(_MERGED[qos][merged.subscription.retain_as_published], merged.identifiers)
 
 
-class Overlaps(Generic[Subscriber]):
+class Overlaps[Subscriber]:
     """Finds the clients that match a message by several filters.
 
     Records of a source partition arrive in order, so it tracks only the newest such message of each.

@@ -1,7 +1,5 @@
 """Answers an administrator's question about one client, from what the node has in memory anyway."""
 
-from __future__ import annotations
-
 import asyncio
 
 from contracts import command_answer

@@ -1,7 +1,5 @@
 """The topics and JSON payloads of `$SYS` client events."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

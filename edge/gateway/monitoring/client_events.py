@@ -1,7 +1,5 @@
 """Counts and logs connects and disconnects, and publishes them under `$SYS`."""
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 

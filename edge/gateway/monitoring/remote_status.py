@@ -1,7 +1,5 @@
 """What a remote edge knows of the router. It sends no periodic probes, so its coordinator tells it."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`sluicemq gateway --role edge --spool DIR`: listens first, and joins the cluster whenever it can."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

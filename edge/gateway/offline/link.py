@@ -1,16 +1,13 @@
 """A link that outlives its incarnations, so that clients can stay connected when a lease expires."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import count
-
-from typing_extensions import override
+from typing import override
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.link.messages import AnswerT, Query, Request
+from contracts.link.messages import Event, Query, Request
 from contracts.link.port import BEST_EFFORT, FENCED, Done, InboundMessage, Log
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.link.remote import RemoteLink
@@ -85,7 +82,7 @@ class SpoolingLink(RemoteLink):
             super().send(request)
 
     @override
-    def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
+    def ask[AnswerT: Event](self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
         if self._epoch:
             super().ask(query, answered)
         else:

@@ -5,8 +5,6 @@ up. If Kafka stalls, reading resumes so that PINGREQ is answered: further QoS 0 
 up to twice the budget.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

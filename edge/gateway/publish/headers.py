@@ -1,7 +1,5 @@
 """Converts a PUBLISH's properties for the Kafka headers of `contracts.publish_record`."""
 
-from __future__ import annotations
-
 from contracts.publish_record import MessageProperties
 from contracts.wall_clock import epoch_ms
 from edge.mqtt.properties import Properties

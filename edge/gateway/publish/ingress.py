@@ -1,7 +1,5 @@
 """Passes admitted publishes to the link, and acknowledges them in order once they are durable (I1)."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

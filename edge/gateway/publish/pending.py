@@ -1,10 +1,6 @@
 """A publish between its connection and Kafka."""
 
-from __future__ import annotations
-
-from typing import Protocol
-
-from typing_extensions import override
+from typing import Protocol, override
 
 from contracts.link.port import InboundMessage, Result
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers

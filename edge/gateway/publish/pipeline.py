@@ -1,7 +1,5 @@
 """The facade of the publish path."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from contracts.link.port import Link, Result

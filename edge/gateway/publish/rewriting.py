@@ -1,7 +1,5 @@
 """What a node makes of a client's publish once it is admitted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from edge.mqtt.packets import Publish

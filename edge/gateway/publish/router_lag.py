@@ -7,8 +7,6 @@ router has not confirmed. A probe confirms everything before it.
 A router that is down must not stop publishes. If a probe stays unanswered, nobody is held until it is answered.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Reads the session owners' answers, and the requests of owners and administrators to this node."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

@@ -1,7 +1,5 @@
 """The connection ends for which an owner publishes something: a will, or presence."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

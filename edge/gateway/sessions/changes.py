@@ -1,7 +1,5 @@
 """Applies an administrator's subscription changes as if the connected client had sent them."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from contracts import command_answer, session_event

@@ -4,8 +4,6 @@ Only the session owner's grant accepts a client. Of two connections with one cli
 first, so the owner sees its `ConnectionEnded` before the newer one's `ConnectRequested`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

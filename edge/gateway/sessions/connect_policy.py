@@ -1,7 +1,5 @@
 """What a node decides about a CONNECT without asking the session owner."""
 
-from __future__ import annotations
-
 import logging
 import uuid
 

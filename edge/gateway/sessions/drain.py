@@ -1,7 +1,5 @@
 """Sends a node's clients elsewhere at a steady pace, so that the other nodes are not flooded with connects."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

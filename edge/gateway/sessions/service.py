@@ -1,7 +1,5 @@
 """The facade of the sessions package."""
 
-from __future__ import annotations
-
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext

@@ -4,8 +4,6 @@ The session's owner publishes it, because only the owner knows whether the node 
 resumed (I8).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers

@@ -4,8 +4,6 @@ A filter may contain `${clientid}` and `${username}`. A rule is skipped for a cl
 single topic level, such as `#` or `a/b`.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Iterator, Sequence

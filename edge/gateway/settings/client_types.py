@@ -1,7 +1,5 @@
 """Classifies clients as DEVICE or APPLICATION, by their credentials or by a pattern for their id."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A gateway's validated settings, and the values derived from them. `configuration.sections` declares them."""
 
-from __future__ import annotations
-
 import re
 from functools import cached_property
 from typing import Any, Self

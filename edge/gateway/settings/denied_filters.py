@@ -1,7 +1,5 @@
 """Filters that nobody may subscribe to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from edge.mqtt.reason_codes import ReasonCode

@@ -1,19 +1,15 @@
 """The messages that are on disk and not yet in the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 from contracts.wall_clock import correction_ms, epoch_ms, uptime_ms
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.database import SpoolDatabase
 
 _READ_BYTES = 256 << 10
-_T = TypeVar("_T")
 _STEP_MS = 250  # a smaller difference may only be a pause between reading the two clocks
 
 
@@ -98,7 +94,7 @@ class SpoolBacklog:
             return self._newest  # a read would wait for the next commit's fsync
         return await self.in_thread(lambda: self.database.read(after, _READ_BYTES))
 
-    def in_thread(self, work: Callable[[], _T]) -> asyncio.Future[_T]:
+    def in_thread[T](self, work: Callable[[], T]) -> asyncio.Future[T]:
         """Use the database."""
         return asyncio.wrap_future(self._thread.submit(work))
 

@@ -1,7 +1,5 @@
 """The spool's unit of storage. A row for each message would hand the GIL to SQLite's thread and back each time."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

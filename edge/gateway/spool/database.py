@@ -1,7 +1,5 @@
 """The spool's SQLite file. Methods block, and are for one thread at a time."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3
@@ -46,7 +44,9 @@ class SpoolDatabase:
         with self._explained(), ExitStack() as on_error:
             if not self.path.exists():
                 _create(self.path)
-            self._db = sqlite3.connect(self.path, _LOCK_WAIT, isolation_level=None, check_same_thread=False)
+            self._db = sqlite3.connect(
+                self.path, timeout=_LOCK_WAIT, isolation_level=None, check_same_thread=False
+            )
             on_error.callback(self._db.close)
             for pragma in _PRAGMAS:
                 self._db.execute(f"PRAGMA {pragma}")

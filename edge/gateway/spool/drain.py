@@ -1,7 +1,5 @@
 """Sends the spool from its oldest message on, and removes what the coordinator has committed."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

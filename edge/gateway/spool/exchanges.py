@@ -3,8 +3,6 @@
 The cluster never learns of them, so they prevent a duplicate only if the client returns to this edge.
 """
 
-from __future__ import annotations
-
 from contracts.link.port import Done
 from edge.gateway.spool.writer import SpoolWriter
 from edge.mqtt.inflight import Inbound, Session

@@ -1,7 +1,5 @@
 """Decides which publishes are spooled, and when they are acknowledged."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -4,12 +4,9 @@ Records that are not spooled wait in memory for the messages published before th
 read therefore follows the client's messages, as it does without a spool (I9, I15).
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
-
-from typing_extensions import override
+from typing import override
 
 from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition
 from contracts.link.leases import UNORDERED_KINDS, Committed, Leave

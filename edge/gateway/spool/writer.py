@@ -1,7 +1,5 @@
 """Group commit: what arrives during one fsync shares the next. Without room, it waits in memory, unacknowledged."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -4,8 +4,6 @@ A gateway that resumes after a stall deletes the subscriptions of clients that h
 can find any record: its last grant may never have been used, or its last node may have failed between two writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Container, Mapping

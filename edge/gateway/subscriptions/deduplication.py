@@ -8,8 +8,6 @@ A rule's output has its own source partitions (`contracts.routed_record`) and di
 has had such a record, the input's partition decides.
 """
 
-from __future__ import annotations
-
 from contracts.routed_record import is_of_rule, partition_at_source
 
 

@@ -4,8 +4,6 @@ The session's owner is notified before the claim is written, even for a clean se
 this node is lost. A stored claim may therefore never have won, and a resumed session claims again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

@@ -7,8 +7,6 @@ The subscription is written only after the answer. Otherwise its floors could co
 to it, and the client would get that message neither live nor retained (I9).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

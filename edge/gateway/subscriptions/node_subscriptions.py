@@ -1,7 +1,5 @@
 """A connection's subscriptions over its lifetime: resumed, changed, revoked and released."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Container, Iterable
 from functools import partial

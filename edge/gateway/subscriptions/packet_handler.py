@@ -8,8 +8,6 @@ Repeating a confirmed subscription (`Registry`) writes nothing. It is still auth
 is acknowledged in its turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Limits the number, size and shapes of a client's subscriptions. Held filters are never rejected or ended."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ A subscription is *confirmed* while the log and its session's owner are known to
 it then needs no record. A shared subscription is never confirmed, because its record also marks the member as online.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from contracts import session_event

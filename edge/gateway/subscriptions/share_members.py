@@ -1,7 +1,5 @@
 """Registers this node's persistent APPLICATIONs with the dispatchers of their share groups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from contracts.link.application_shares import JoinShare, LeaveShare, PrepareShare, ShareRejection

@@ -1,7 +1,5 @@
 """Records the changes that affect a persistent client's messages in transit, and finds where each ends (ADR 18)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial

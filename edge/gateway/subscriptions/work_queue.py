@@ -4,15 +4,13 @@ Large changes are split into steps, and consecutive steps with the same handler 
 a filter hardly depends on how filters are packed into packets. Several batches may wait for Kafka at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
@@ -26,10 +24,9 @@ WINDOW = 1_000
 _MIN_COST = 25  # of a batch, in filters: after ten small ones in an iteration, the rest queue up and merge
 _FILTER_LENGTH = 256  # characters that count as one more filter, which bounds a batch's bytes
 
-Item = TypeVar("Item")
 Done = Callable[[], None]
 Blocking = Coroutine[Any, Any, None] | None
-Handler = Callable[[Connection, list[Item], Done], Blocking]
+type Handler[Item] = Callable[[Connection, list[Item], Done], Blocking]
 """Applies a batch and calls `Done` when it is acknowledged. If it returns a coroutine, later steps wait for that."""
 
 
@@ -68,7 +65,9 @@ class WorkQueues:
     def __init__(self) -> None:
         self._queues: dict[Connection, _Queue] = {}
 
-    def put(self, connection: Connection, handler: Handler[Item], item: Item, filters: Sequence[str]) -> None:
+    def put[Item](
+        self, connection: Connection, handler: Handler[Item], item: Item, filters: Sequence[str]
+    ) -> None:
         """Add a step; it runs at once if the connection's queue is idle.
 
         Args:

@@ -1,7 +1,5 @@
 """Writes subscription changes to `tbmq.client.subscriptions` and to the session's owner."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

@@ -3,8 +3,6 @@
 A step is written once for all traces, and never has a payload or a password.
 """
 
-from __future__ import annotations
-
 import itertools
 import secrets
 import time

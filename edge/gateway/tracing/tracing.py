@@ -1,7 +1,5 @@
 """Starts and ends traces on the coordinator's events, and writes their steps."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

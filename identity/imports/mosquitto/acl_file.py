@@ -5,8 +5,6 @@ lines and the other `pattern` lines. In SluiceMQ a deny rule always wins, so `pa
 Mosquitto accepts every subscription and checks each message, as the rule `WITHHOLD` does.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

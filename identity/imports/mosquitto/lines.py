@@ -1,7 +1,5 @@
 """The line syntax that Mosquitto's password and ACL files share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from identity.errors import EntryExistsError, InvalidError

@@ -1,7 +1,5 @@
 """Imports a Mosquitto password file, and optionally its ACL file, as credentials named after the users."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """An in-process cluster: real session owners and views, with fake gateways and Kafka."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Callable, Sequence

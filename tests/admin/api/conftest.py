@@ -1,7 +1,5 @@
 """HTTP clients for an API with its own database."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The API for authentication providers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

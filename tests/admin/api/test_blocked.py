@@ -1,7 +1,5 @@
 """The API for blocked and unauthorized clients."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """The API for client sessions and subscriptions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The API for the overview, gateways, router, Kafka and statistics."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

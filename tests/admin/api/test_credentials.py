@@ -1,7 +1,5 @@
 """The API for credentials."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

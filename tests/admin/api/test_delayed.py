@@ -1,7 +1,5 @@
 """Listing and cancelling delayed messages."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """The API for publishing and retained messages."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from typing import Any
 from unittest.mock import Mock

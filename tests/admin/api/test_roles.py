@@ -1,7 +1,5 @@
 """Each role's access to every route."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

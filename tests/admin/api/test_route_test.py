@@ -1,7 +1,5 @@
 """The API that lists a message's receivers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """API authentication and CSRF protection."""
 
-from __future__ import annotations
-
 import pytest
 from fastapi.testclient import TestClient
 

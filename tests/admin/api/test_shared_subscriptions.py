@@ -1,7 +1,5 @@
 """The API for shared-subscription topics."""
 
-from __future__ import annotations
-
 import pytest
 from fastapi.testclient import TestClient
 

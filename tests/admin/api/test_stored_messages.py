@@ -1,7 +1,5 @@
 """Reading the message store."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Traces through the API, with a fake Kafka."""
 
-from __future__ import annotations
-
 import itertools
 import queue
 import threading

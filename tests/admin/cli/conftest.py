@@ -1,7 +1,5 @@
 """Fixtures shared by the CLI tests."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from pathlib import Path

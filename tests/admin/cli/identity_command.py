@@ -1,7 +1,5 @@
 """Runs the identity subcommands non-interactively on a temporary database."""
 
-from __future__ import annotations
-
 import io
 import re
 import sys

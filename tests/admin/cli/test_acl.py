@@ -1,7 +1,5 @@
 """`sluicemq acl`: rules of credentials, and what they mean for a topic."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.admin.cli.identity_command import Command

@@ -1,7 +1,5 @@
 """`sluicemq blocked` and `sluicemq unauthorized`."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

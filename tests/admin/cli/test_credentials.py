@@ -1,7 +1,5 @@
 """`sluicemq credentials`: what is stored, what is shown, and that no secret ever is."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

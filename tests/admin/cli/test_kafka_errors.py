@@ -1,7 +1,5 @@
 """A Kafka error that no command handles is printed as one line."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

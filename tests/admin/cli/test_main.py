@@ -1,7 +1,5 @@
 """The command's help, error messages and exit statuses."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`sluicemq messages` on a message store."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 from pathlib import Path

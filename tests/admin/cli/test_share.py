@@ -1,7 +1,5 @@
 """`sluicemq share` on a real Kafka, and its errors in one sentence."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 

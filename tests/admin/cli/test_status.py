@@ -1,7 +1,5 @@
 """`sluicemq status`: output and exit status."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """`sluicemq submit`: the command that it builds. tests/packaging runs a real job with it."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

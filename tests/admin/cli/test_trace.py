@@ -1,7 +1,5 @@
 """`sluicemq trace`: its options, and the grouping of steps by message."""
 
-from __future__ import annotations
-
 import weakref
 from typing import Any
 

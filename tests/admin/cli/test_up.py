@@ -1,7 +1,5 @@
 """`sluicemq up` as a user runs it: the whole stack as real processes, started, killed, started again, stopped."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """`sluicemq users`: the first one, the others, and their passwords."""
 
-from __future__ import annotations
-
 import pytest
 
 from identity.database import open_database

@@ -1,7 +1,5 @@
 """Client administration over Kafka: reads, writes and timeouts."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Views of compacted logs: the latest record wins, and tombstones delete."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Cluster monitoring against a real Kafka."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The route test, for every kind of subscriber and against the router's rules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

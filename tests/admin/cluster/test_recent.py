@@ -1,7 +1,5 @@
 """The overview's recent samples."""
 
-from __future__ import annotations
-
 from admin.cluster.recent import WINDOW_MS
 from tests.admin.cluster.fakes import COORDINATOR, GATEWAY, FakeParts
 

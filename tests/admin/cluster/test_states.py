@@ -1,7 +1,5 @@
 """Running, unresponsive and stopped components."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """A console process with a temporary database and a fake cluster."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Serves a console on a fake cluster."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """Browser tests of the client and cluster pages, on a fake cluster."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Every console page is complete, labelled and fits its width."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import expect
 

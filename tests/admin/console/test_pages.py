@@ -1,7 +1,5 @@
 """Browser tests of the pages that need no broker."""
 
-from __future__ import annotations
-
 import re
 from importlib.metadata import version
 

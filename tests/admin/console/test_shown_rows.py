@@ -1,7 +1,5 @@
 """A click reaches the row that was seen, though the list has changed meanwhile."""
 
-from __future__ import annotations
-
 from admin.console.listing import ShownRows
 
 

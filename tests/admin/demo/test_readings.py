@@ -1,7 +1,5 @@
 """Loading the demo's data set."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 

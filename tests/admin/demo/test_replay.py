@@ -1,7 +1,5 @@
 """The replay's own counting; the replay itself runs on a real stack in tests/live."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 from admin.demo.readings import TOPICS, Reading

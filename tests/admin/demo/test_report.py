@@ -1,7 +1,5 @@
 """What the demo shows, with and without a terminal."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The roaming client's milestones; tests/live runs the client on a real stack."""
 
-from __future__ import annotations
-
 import asyncio
 
 from admin.demo.roaming import PublishCounter

@@ -1,7 +1,5 @@
 """The demo's check accepts correct deliveries and detects each kind of fault."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

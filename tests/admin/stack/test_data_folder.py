@@ -1,7 +1,5 @@
 """A data folder is locked by one stack; a second gets a clear error."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

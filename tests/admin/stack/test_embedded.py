@@ -1,7 +1,5 @@
 """The embedded stack applies and validates its options."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 from unittest.mock import Mock
@@ -42,7 +40,7 @@ def test_kafkas_port_is_in_use(tmp_path: Path) -> None:
 
 def test_missing_java_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
-    with pytest.raises(AdminError, match="install Java 17"), embedded_stack(StackOptions(tmp_path / "data")):
+    with pytest.raises(AdminError, match="install Java 25"), embedded_stack(StackOptions(tmp_path / "data")):
         pass
 
 

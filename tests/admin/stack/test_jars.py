@@ -6,7 +6,7 @@ from admin.stack import jars
 
 
 @pytest.mark.parametrize(
-    ("installed", "connector"), [("4.2.1", "4.2.1"), ("3.5.7", "4.2.0"), ("4.20.0", "4.2.0")]
+    ("installed", "connector"), [("4.2.0", "4.2.0"), ("3.5.7", "4.2.1"), ("4.20.0", "4.2.1")]
 )
 def test_the_connector_follows_only_a_patch_release(installed, connector, monkeypatch, tmp_path):
     """The broker is fetched with it, and must not depend on a connector that Maven lacks."""

@@ -1,7 +1,5 @@
 """A missing or outdated Java gives a clear error."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest
@@ -24,7 +22,7 @@ def test_parse_version(shown: str, version: int) -> None:
 
 
 def test_unknown_output() -> None:
-    with pytest.raises(AdminError, match="Cannot determine the Java version: install Java 17"):
+    with pytest.raises(AdminError, match="Cannot determine the Java version: install Java 25"):
         java.parse_version("command not found")
 
 
@@ -37,16 +35,16 @@ def _fake(folder: Path, text: str) -> Path:
 
 
 def test_old_java_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    _fake(tmp_path, "echo 'openjdk version \"11.0.2\"' >&2")
+    _fake(tmp_path, "echo 'openjdk version \"17.0.2\"' >&2")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(
-        AdminError, match=r"is Java 11, which is too old: install Java 17 or newer \(Debian: apt-get"
+        AdminError, match=r"is Java 17, which is too old: install Java 25 or newer \(Debian 13: apt-get"
     ):
         java.find_java()
 
 
 def test_java_17_is_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    program = _fake(tmp_path, "echo 'openjdk version \"17.0.2\"' >&2")
+    program = _fake(tmp_path, "echo 'openjdk version \"25.0.3\"' >&2")
     monkeypatch.delenv("JAVA_HOME", raising=False)
     monkeypatch.setenv("PATH", str(program.parent))
     assert java.find_java() == str(program)
@@ -65,7 +63,7 @@ def test_missing_java_is_reported(
     monkeypatch.delenv("JAVA_HOME", raising=False)
     monkeypatch.setenv("PATH", str(tmp_path))
     assert java.main() == 1
-    assert capsys.readouterr().err.startswith("There is no Java on PATH: install Java 17 or newer")
+    assert capsys.readouterr().err.startswith("There is no Java on PATH: install Java 25 or newer")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path / "nowhere"))
     with pytest.raises(AdminError, match="no Java in JAVA_HOME"):
         java.find_java()

@@ -1,7 +1,5 @@
 """The embedded broker's data survives stops and kills."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 from pathlib import Path

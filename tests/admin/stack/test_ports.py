@@ -1,7 +1,5 @@
 """A port in use is found before anything is started."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

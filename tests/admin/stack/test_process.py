@@ -1,7 +1,5 @@
 """Child processes import installed packages, whatever lies in the working directory or beside their script."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """The stack restarts the store and the sinks without losing data."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import closing

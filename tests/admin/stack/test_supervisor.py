@@ -1,7 +1,5 @@
 """Components are restarted, stopped in order, and never outlive their supervisor. Tiny programs stand in."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -1,7 +1,5 @@
 """The embedded store: readiness from its log, and acknowledged writes that survive kill -9 and a stop."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

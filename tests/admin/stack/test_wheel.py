@@ -1,7 +1,5 @@
 """The wheel has all of the packages but `bench`, and works as executors use it: as a file on Python's path."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The sink reads the benchmark's records as distinct messages."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from bench.benches.offline import records

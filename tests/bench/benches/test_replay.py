@@ -1,7 +1,5 @@
 """The replay benchmark distinguishes heap growth from temporary peaks."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.benches.replay import _growth

@@ -1,7 +1,5 @@
 """A load generator's subscriber, fed with chunks of every size."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.load import packets

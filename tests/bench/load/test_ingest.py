@@ -1,7 +1,5 @@
 """Ingest publishers use the configured topics and credentials."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

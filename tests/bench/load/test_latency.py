@@ -1,7 +1,5 @@
 """The receiver parses and acknowledges frames, and counts duplicates and reordering."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.load import packets

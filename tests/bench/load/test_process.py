@@ -1,7 +1,5 @@
 """A load generator's result is complete, even if it is long or interrupted by a signal."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """A run leaves JSON that can be read again, a Markdown page, and one PNG a plot."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

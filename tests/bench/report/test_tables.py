@@ -1,7 +1,5 @@
 """Tables show target, verdict, peers and ratios, and mark missing peers."""
 
-from __future__ import annotations
-
 import io
 
 from rich.console import Console

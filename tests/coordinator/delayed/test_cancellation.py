@@ -1,7 +1,5 @@
 """Cancellations against due times, crashes and compaction: the real scheduler and view, with a list for Kafka."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from types import SimpleNamespace
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Delayed messages on a real Kafka: published once when due, recovered after a crash, and counted."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator

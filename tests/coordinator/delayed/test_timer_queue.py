@@ -1,7 +1,5 @@
 """The timer queue against a plain list, in any order of events."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

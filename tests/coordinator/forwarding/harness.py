@@ -39,8 +39,10 @@ LISTS = RecipientLists(1, lambda: Sharing(2, 3))
 
 def run_inline(_executor, function, *args):
     """Replaces `run_in_executor`, so that a number of loop iterations is all that a test waits for."""
-    future = Future()
-    future.set_result(function(*args))
+    # Not a finished future: other tasks must run meanwhile, as they do with a real executor.
+    future, result = Future(), function(*args)
+    future.set_running_or_notify_cancel()
+    asyncio.get_running_loop().call_soon(future.set_result, result)
     return asyncio.wrap_future(future)
 
 

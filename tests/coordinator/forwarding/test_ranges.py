@@ -1,7 +1,5 @@
 """Ranges of the persisted log, for many clients at once, against what each would read alone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """The health checks of Kafka and the store."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

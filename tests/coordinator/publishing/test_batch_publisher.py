@@ -1,7 +1,5 @@
 """A publish, its retained record and its QoS 2 events are committed together."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import SimpleNamespace
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """Repairs, expiry and the barrier on a real Kafka."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

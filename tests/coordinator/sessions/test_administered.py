@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.integration, pytest.mark.simulated, pytest.mark.timeout(400)]
 
-T = TypeVar("T")
 TIMEOUT = 120.0
 
 
@@ -70,7 +69,7 @@ class Operator:
     def __init__(self, cluster: AdministeredClients) -> None:
         self.cluster = cluster
 
-    async def do(self, what: Callable[..., T], *args: object) -> T:
+    async def do[T](self, what: Callable[..., T], *args: object) -> T:
         return await asyncio.to_thread(what, *args)
 
     async def sees(self, client_id: str, predicate: Callable[[SessionRecord], bool]) -> SessionRecord:

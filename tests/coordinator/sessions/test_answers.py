@@ -1,7 +1,5 @@
 """Large answers come in several records, and lose nothing."""
 
-from __future__ import annotations
-
 from contracts.session_event import Granted, InboundExchange, Rejected, Subscription, encode
 from contracts.session_subscriptions import portions_of
 from coordinator.sessions.transactions import parts_of

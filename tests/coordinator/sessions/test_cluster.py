@@ -1,7 +1,5 @@
 """Two gateways on one Kafka: one live connection per client id, and sessions resume on either gateway."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """How session owners handle administrative commands."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts.command_answer import DONE, CommandAnswer

@@ -1,7 +1,5 @@
 """The transitions and effects of the session owner's state machine."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

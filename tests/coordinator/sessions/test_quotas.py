@@ -1,7 +1,5 @@
 """Session quotas: existing sessions may reconnect, and new ones need free capacity."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

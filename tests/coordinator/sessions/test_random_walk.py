@@ -8,8 +8,6 @@ Presence is postponed at random. It reports every grant and end once and in orde
 stored session after every transaction, and with the gateways at the end.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections import Counter, deque

@@ -1,7 +1,5 @@
 """What an owner writes for administrators and for unavailable topics, on the mock cluster."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 from types import SimpleNamespace

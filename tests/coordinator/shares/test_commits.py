@@ -1,7 +1,5 @@
 """A commit rechecks the members, reserves sequence numbers, and follows appended deliveries on a timer."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from unittest.mock import Mock

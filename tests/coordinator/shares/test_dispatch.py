@@ -1,7 +1,5 @@
 """The dispatch rules, without I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Share groups over two gateways on a real Kafka; the test writes what the router would."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable

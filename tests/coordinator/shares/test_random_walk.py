@@ -1,7 +1,5 @@
 """Random walks with membership changes, router replays and dispatcher crashes."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The claim state machine: a filter never has two holders, and all readers of the log agree."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """The view of who is in which group."""
 
-from __future__ import annotations
-
 from contracts.session_event import APPLICATION, DEVICE
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
 from coordinator.subscriptions.groups import Member, ShareGroups

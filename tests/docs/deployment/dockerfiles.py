@@ -1,7 +1,5 @@
 """Parses the Dockerfiles for tests; hadolint checks their syntax."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ All are derived: commands from typer, job options from their parsers, gateway va
 and Spark's settings from its jars.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 import shlex

@@ -1,7 +1,5 @@
 """deploy/compose/compose.yaml, parsed by Compose and checked against the product."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The Dockerfiles in deploy/images copy existing files and run valid commands."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sysconfig

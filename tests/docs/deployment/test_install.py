@@ -1,7 +1,5 @@
 """deploy/install.sh, run offline in a new folder, installs what the images and units start."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

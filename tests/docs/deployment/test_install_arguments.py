@@ -1,7 +1,5 @@
 """What deploy/install.sh asks of pip. A fake interpreter creates an environment with only a pip, which prints that."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

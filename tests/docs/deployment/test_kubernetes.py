@@ -1,7 +1,5 @@
 """The manifests in deploy/kubernetes are valid for Kubernetes and for the product."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The units in deploy/systemd are valid and hardened, and run valid commands."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Our client meets the specifications' requirements for clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from edge.mqtt.client import ClientConnection, ClientLimits

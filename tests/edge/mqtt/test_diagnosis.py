@@ -1,7 +1,5 @@
 """Reason Strings and User Properties: left out where they would make a packet too large, or are not wanted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -3,8 +3,6 @@
 MQTT 3.x gets no reason. Before acceptance the CONNACK carries it, never a DISCONNECT [MQTT-3.14.0-1].
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A closed connection sends and processes nothing; unsubscribing and expiry leave open flows intact."""
 
-from __future__ import annotations
-
 import string
 
 import pytest

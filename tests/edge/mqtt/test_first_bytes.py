@@ -1,7 +1,5 @@
 """A packet's first byte: its type, and flags that are fixed for all types but PUBLISH (table 2-2)."""
 
-from __future__ import annotations
-
 import pytest
 
 from edge.mqtt.events import ConnectionEnded

@@ -3,8 +3,6 @@
 Hypothesis finds minimal failures; seeded random inputs cover many more cases.
 """
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 

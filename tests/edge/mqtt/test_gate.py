@@ -1,7 +1,5 @@
 """A gate holds deliveries back in order, and releases them when it opens."""
 
-from __future__ import annotations
-
 import pytest
 
 from edge.mqtt.events import DeliveryOutcome

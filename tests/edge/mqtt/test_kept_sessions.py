@@ -1,7 +1,5 @@
 """Sessions that the application persists: it chooses packet identifiers and records each QoS 2 step."""
 
-from __future__ import annotations
-
 import pytest
 
 from edge.mqtt.errors import LocalProtocolError

@@ -1,7 +1,5 @@
 """The client resolves every outbound topic alias to the original topic (section 3.3.2.3.4)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

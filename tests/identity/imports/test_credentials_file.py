@@ -1,7 +1,5 @@
 """Parsing credentials from CSV, and the errors for invalid files."""
 
-from __future__ import annotations
-
 import io
 
 import bcrypt

@@ -1,7 +1,5 @@
 """A test CA: roots, intermediates, and client and server certificates."""
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A scriptable HTTP server on loopback, run in a thread."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import threading

@@ -1,7 +1,5 @@
 """The HTTP provider against a loopback server: allow, deny, ignore, timeouts and malformed responses."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator

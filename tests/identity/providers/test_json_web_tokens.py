@@ -1,7 +1,5 @@
 """The JWT provider: required claims and granted permissions."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

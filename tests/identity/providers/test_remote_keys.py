@@ -1,7 +1,5 @@
 """JWKS against a loopback server: rotation, outages and unknown key ids."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """SCRAM against kafka-python's independent client, and against protocol violations."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 from typing import Any

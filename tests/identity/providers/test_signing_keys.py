@@ -1,7 +1,5 @@
 """Each key permits only the algorithms of its type."""
 
-from __future__ import annotations
-
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 

@@ -1,7 +1,5 @@
 """Malformed and forged tokens are never accepted."""
 
-from __future__ import annotations
-
 import hmac
 from typing import Any
 

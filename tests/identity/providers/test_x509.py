@@ -1,14 +1,12 @@
 """The X.509 provider, with a test CA and real TLS handshakes."""
 
-from __future__ import annotations
-
 import ssl
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
+from configuration.tls import client_context
 from identity.answers import Answer, ClientType, Failure, Rules, Skipped, Success
 from identity.attempt import ConnectAttempt
 from identity.credentials import X509Credentials
@@ -67,7 +65,7 @@ async def judge(
     client_id: str = "c1",
     client_id_is_name: bool = False,
 ) -> Answer:
-    provider = X509Provider(Stored(*credentials), client_id_is_name=client_id_is_name, has_full_chain=True)
+    provider = X509Provider(Stored(*credentials), client_id_is_name=client_id_is_name)
     return await provider.authenticate(ConnectAttempt(client_id, "someone", b"pw", tuple(chain)))
 
 
@@ -170,7 +168,7 @@ def test_chain_length_is_limited(root: Issued) -> None:
 
 async def test_credentials_are_read_again_when_some_have_changed(sensor: Issued) -> None:
     stored = Stored(exact("sensor-7"))
-    provider = X509Provider(stored, has_full_chain=True)
+    provider = X509Provider(stored)
     attempt = ConnectAttempt("c1", certificates=sensor.chain)
     for _ in range(3):
         assert isinstance(await provider.authenticate(attempt), Success)
@@ -191,21 +189,13 @@ async def test_a_database_outage_rejects_clients(sensor: Issued) -> None:
 # Over TLS
 
 
-def _verified(server_end: ssl.SSLObject) -> tuple[bytes, ...]:
-    """What a listener would take from its connection."""
-    if sys.version_info >= (3, 13):
-        return tuple(server_end.get_verified_chain())
-    own = server_end.getpeercert(True)
-    return () if own is None else (own,)
-
-
 def handshake(server: Issued, client: Issued | None, trusted: Issued, folder: Path) -> tuple[bytes, ...]:
     """The client's verified certificates, after a handshake of TLS in memory."""
     server_side = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server_side.load_cert_chain(server.write(folder))
     server_side.load_verify_locations(trusted.write_certificate(folder))
     server_side.verify_mode = ssl.CERT_OPTIONAL
-    client_side = ssl.create_default_context(cafile=str(trusted.write_certificate(folder)))
+    client_side = client_context(trusted.write_certificate(folder))
     if client is not None:
         client_side.load_cert_chain(client.write(folder))
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -220,7 +210,7 @@ def handshake(server: Issued, client: Issued | None, trusted: Issued, folder: Pa
             except ssl.SSLWantReadError:
                 pass
     assert not unfinished
-    return _verified(server_end)
+    return tuple(server_end.get_verified_chain() or ())
 
 
 async def test_a_certificate_that_tls_has_verified_finds_its_credentials(
@@ -246,8 +236,6 @@ def test_a_certificate_of_a_foreign_authority_ends_the_handshake(root: Issued, t
         handshake(server, make_root("Mill root").issue("sensor-7"), root, tmp_path)
 
 
-def test_the_issuer_name_is_included_only_on_request(sensor: Issued, root: Issued) -> None:
+def test_only_the_certificates_in_the_chain_give_names(sensor: Issued) -> None:
     assert names_along([sensor.der]).all == ("sensor-7",)
-    assert names_along([sensor.der], with_issuer=True).all == ("sensor-7", "Fleet")
-    assert names_along([root.der], with_issuer=True).all == ("Mill root",)
     assert names_along(sensor.chain).all == ("sensor-7", "Fleet", "Mill root")

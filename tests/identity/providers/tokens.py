@@ -1,7 +1,5 @@
 """Valid and forged test tokens, and a provider to verify them."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import json

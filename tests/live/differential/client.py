@@ -1,7 +1,5 @@
 """One connection of a script: sends packets as given, completes QoS flows, and records what arrives."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from dataclasses import replace

@@ -4,8 +4,6 @@ The generator tracks sessions only to avoid what MQTT leaves to the server, and 
 exclusion has a comment. It never predicts a result: that is Mosquitto's job.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ message is seen without sleeping. Markers could overtake what no acknowledgement
 under test therefore first has to deliver as many packets as the reference did, also to an observer of all topics.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """Scripts for sizes and races that random steps do not reach. A seed varies sizes, versions, QoS and gateways."""
 
-from __future__ import annotations
-
 import random
 
 from edge.mqtt.packets import (

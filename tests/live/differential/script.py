@@ -1,7 +1,5 @@
 """A script is a list of steps. In each step one client sends some packets in a single write."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields, is_dataclass
 
 

@@ -1,7 +1,5 @@
 """SluiceMQ against Mosquitto. `DIFFERENTIAL_SEEDS=100-299` runs other seeds, `DIFFERENTIAL_SEEDS=7` a single one."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import ExitStack

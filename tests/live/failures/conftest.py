@@ -1,7 +1,5 @@
 """Destructive tests share a separate stack."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ what they see. Scenarios prepare one after the other, in the given order, and th
 So those that need the kill at a particular moment come last. After the kill, all continue concurrently.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Sequence

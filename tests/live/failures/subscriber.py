@@ -1,7 +1,5 @@
 """A paho subscriber with a persistent session, which reconnects to the other gateway."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

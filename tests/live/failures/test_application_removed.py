@@ -1,7 +1,5 @@
 """I11: applications come and go without affecting the router."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Gateways are up, clients subscribe and publish, and only then the router starts for the first time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The router starts with its default heap on a backlog that does not fit in it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """I10: malformed records from a third-party Kafka client are counted and stop no component."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """`/health/ready` is accurate while components are paused and after they resume."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """Each component is killed, and several scenarios check what clients see. Their order matters: see kills.py."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.live.failures.kills import kill_during

@@ -1,7 +1,5 @@
 """Across rollovers, every message arrives once and in order, whether routed in-band or by the table."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """I11: a route to a gateway that does not exist, and records too large for Kafka, do not stop the router."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

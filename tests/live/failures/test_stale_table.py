@@ -1,7 +1,5 @@
 """Subscription changes take effect immediately, and stay in effect when the router reloads its table."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

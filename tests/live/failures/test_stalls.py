@@ -1,7 +1,5 @@
 """I1, I5 and I7 while Kafka or a gateway is paused: only stored messages are acknowledged, and each arrives once."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Candidate keys against the oracle: sluicemq.formats.topics."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

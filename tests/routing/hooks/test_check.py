@@ -1,7 +1,5 @@
 """`sluicemq hooks check`."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """The output and recipients of transformations and rules, on a batch."""
 
-from __future__ import annotations
-
 import json
 import sys
 import uuid

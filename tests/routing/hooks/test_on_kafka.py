@@ -1,7 +1,5 @@
 """Hooks in a real-time query on a real Kafka, with the examples of docs/hooks.md, over rollovers and a restart."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Invalid hooks are rejected at startup, with an error that states the remedy."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Which hooks apply to which messages after the file is edited."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts.routed_record import decode_route

@@ -1,7 +1,5 @@
 """Messages as a table: the native transform, the data source, and that both show the same."""
 
-from __future__ import annotations
-
 import datetime as dt
 from typing import Any
 

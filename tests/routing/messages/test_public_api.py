@@ -1,7 +1,5 @@
 """`mqtt_messages`, and the parts of `sluicemq.spark` that need the full package, on a real Kafka, without gateways."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Replay and what-if on a real Kafka: the Python API, the run into Kafka topics, the archive, and the command."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

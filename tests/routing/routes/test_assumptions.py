@@ -1,7 +1,5 @@
 """What-if changes are validated, and encoded like real subscription records."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The route table on a real Kafka: snapshot, tail, compaction, versions."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Records → changes → state gives the routes of contracts.route_table, at any block size."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

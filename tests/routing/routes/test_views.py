@@ -1,7 +1,5 @@
 """The subscription table in Spark: past positions, what-if changes, and the subscriptions and changes views."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from pathlib import Path

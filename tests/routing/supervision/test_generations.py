@@ -1,7 +1,5 @@
 """Rollovers under traffic on a real Kafka."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import ExitStack
 from pathlib import Path

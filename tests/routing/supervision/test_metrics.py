@@ -1,7 +1,5 @@
 """The router's metrics."""
 
-from __future__ import annotations
-
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.router_stats import STANDBY, STOPPED, RouterStats
 from routing.supervision.survey import Survey

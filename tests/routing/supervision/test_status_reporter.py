@@ -1,7 +1,5 @@
 """The router's status reports."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

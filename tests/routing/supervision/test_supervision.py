@@ -1,7 +1,5 @@
 """The router on a real Kafka: each trigger, new shapes, and that nothing stops it (I11)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

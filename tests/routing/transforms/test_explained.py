@@ -1,7 +1,5 @@
 """The replay transforms: dropping in-band routes, and explaining a message's receivers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Each transform alone: columns in, columns out, row by row."""
 
-from __future__ import annotations
-
 import pytest
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession

@@ -1,7 +1,5 @@
 """`make costs`: counts, and shows or records the result."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Counts the work of the nodes and the sink. That of the clients, the router and Kafka itself is left out."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 The load has a fixed pace, and the count a fixed duration, so that the idle cluster's work always has the same share.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import sys

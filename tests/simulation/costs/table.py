@@ -1,7 +1,5 @@
 """The table of costs in the docs, which is also what the test compares with."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import NamedTuple

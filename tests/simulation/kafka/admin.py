@@ -1,7 +1,5 @@
 """`confluent_kafka.admin.AdminClient`, as far as nodes use it."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from functools import partial
 from types import SimpleNamespace

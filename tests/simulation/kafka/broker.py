@@ -1,7 +1,5 @@
 """The cluster's state, and the network between it and each process."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What all clients share: connections that keep their order, requests with a time limit, and metadata."""
 
-from __future__ import annotations
-
 import threading
 from functools import cache
 

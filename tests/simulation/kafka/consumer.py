@@ -1,7 +1,5 @@
 """`confluent_kafka.Consumer`. It fetches in the background, into a queue that the application polls."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """The clients of `test_contract.py`. They have the nodes' settings, and know nothing of the model."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

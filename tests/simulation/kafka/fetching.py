@@ -1,7 +1,5 @@
 """A fetch request in the broker, which waits until one of its partitions has something to read."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from tests.simulation.kafka.broker import broker

@@ -1,7 +1,5 @@
 """The group coordinator: the classic protocol with static members, cooperative assignment, and offsets."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """A topic's partitions: records, transaction markers, retention and compaction."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from operator import attrgetter
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """A consumer's side of its group. Joining and heartbeats need no poll; callbacks do."""
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 

@@ -1,7 +1,5 @@
 """`confluent_kafka.Producer`, with transactions."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict, deque
 from dataclasses import dataclass

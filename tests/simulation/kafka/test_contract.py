@@ -3,8 +3,6 @@
 A test states what the real ones do. If the model fails it, correct the model.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 

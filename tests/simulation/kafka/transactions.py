@@ -1,7 +1,5 @@
 """The transaction coordinator: epochs, timeouts, and markers that follow the answer to a commit."""
 
-from __future__ import annotations
-
 from tests.simulation.machine.scheduler import scheduler
 
 

@@ -1,7 +1,5 @@
 """`python -m tests.simulation.live [pytest's arguments]` runs tests on the simulation."""
 
-from __future__ import annotations
-
 import os
 import sys
 

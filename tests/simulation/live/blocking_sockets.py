@@ -1,7 +1,5 @@
 """Blocking calls on the simulation's sockets, as far as the tests' own clients and paho need them. No node does."""
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """Gives the tests' own fixtures a simulated stack and a simulated broker to start."""
 
-from __future__ import annotations
-
 import logging
 import subprocess
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`embedded_stack` on the simulation: the same `Stack`, without metrics servers and without the admin server."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Runs the live tests and Kafka's contract tests on the simulation. Each start costs seconds, so there are few."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

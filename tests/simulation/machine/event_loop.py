@@ -1,7 +1,5 @@
 """asyncio's own loop and transports, on the simulation's sockets and clock."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.selector_events import BaseSelectorEventLoop
 

@@ -1,7 +1,5 @@
 """Makes the order of sets the same in every run. An object's default hash is its address, which varies."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 import weakref

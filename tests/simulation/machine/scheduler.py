@@ -3,11 +3,10 @@
 A thread runs until it waits. The clock then jumps to the next event, so waiting costs no real time.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from asyncio.events import _get_running_loop, _set_running_loop
+from asyncio.tasks import _swap_current_task
 from heapq import heappop, heappush
 from random import Random
 
@@ -104,8 +103,12 @@ class Thread:
                 self.idle_polls += 1
                 seconds += min(seconds * (self.idle_polls >> 2), _MOST_OVERSLEPT)
             scheduler.call_later(max(seconds, _SHORTEST_WAIT), self._continue, self.turn)
-        self._loop = _get_running_loop()
+        loop = self._loop = _get_running_loop()
+        # asyncio keeps one running task for each real thread, and all greenlets share one thread.
+        task = loop and _swap_current_task(loop, None)
         scheduler.dispatcher.switch()
+        if task is not None:
+            _swap_current_task(loop, task)
 
     def _continue(self, turn):
         if turn != self.turn:

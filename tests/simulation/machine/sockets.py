@@ -1,7 +1,5 @@
 """Non-blocking TCP sockets in memory, which end and fill up as those of Linux do. No real socket can be made."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Replaces this interpreter's clocks, random numbers, threads and sockets, for good."""
 
-from __future__ import annotations
-
 import gc
 import os
 import random

@@ -1,7 +1,5 @@
 """The `threading` module on the scheduler. Queues, semaphores, timers and thread pools are built on these."""
 
-from __future__ import annotations
-
 import queue
 import sys
 import threading

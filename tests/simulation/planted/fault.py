@@ -1,7 +1,5 @@
 """A planted fault: changes of the product's source text, and the seeds that can reveal them."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 from collections.abc import Sequence, Set

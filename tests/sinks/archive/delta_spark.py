@@ -3,8 +3,6 @@
 `python delta_spark.py KAFKA PREFIX PLACE` prints one JSON object. It appends to the archive.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

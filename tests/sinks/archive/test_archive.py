@@ -1,7 +1,5 @@
 """The Parquet archive on a real Kafka: exactly-once and hourly partitioning, with crashes and concurrent readers."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The Delta archive: exactly-once across crashes and compaction."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

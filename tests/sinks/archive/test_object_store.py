@@ -1,7 +1,5 @@
 """Both archive formats on SeaweedFS, an S3-compatible store, written by the command and read by the library."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

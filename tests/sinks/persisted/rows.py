@@ -1,7 +1,5 @@
 """Records of the persisted log as Spark passes them to a worker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

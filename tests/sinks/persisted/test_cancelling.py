@@ -1,7 +1,5 @@
 """Cancelling by column, against the fold that takes every record."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """Folding a partition without Spark: chunking, retried batches and concurrent writers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Statistics on SQLite and PostgreSQL: each record once, and points for charts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

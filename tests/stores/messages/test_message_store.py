@@ -1,7 +1,5 @@
 """The message store on each kind of database: numbers by topic, ranges, and each message once."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import closing

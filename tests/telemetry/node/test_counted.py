@@ -1,7 +1,5 @@
 """Every counter is a metric, once."""
 
-from __future__ import annotations
-
 from telemetry.counters import Counters
 from telemetry.node.counted import COUNTED, families
 

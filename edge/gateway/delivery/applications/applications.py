@@ -1,7 +1,5 @@
 """Starts and ends delivery to persistent APPLICATIONs."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from functools import partial

@@ -3,8 +3,6 @@
 Reading pauses while the queue is full. The backlog may be rate-limited; live messages then wait behind it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

@@ -3,8 +3,6 @@
 PUBREC is reported at once, because PUBREL waits for it. Acknowledgements are batched.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Protocol

@@ -4,8 +4,6 @@ A topic that is added or resumed waits for the fetch in flight, so fetches must 
 fetches must also be rare. librdkafka cannot change their length, so the consumer is replaced when the need changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping

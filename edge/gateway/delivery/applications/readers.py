@@ -1,7 +1,5 @@
 """Reads any number of APPLICATIONs' topics, several hundred per consumer."""
 
-from __future__ import annotations
-
 import asyncio
 
 from edge.gateway.delivery.applications.reader import Reader, RecordHandler

@@ -8,8 +8,6 @@ The floor is the first incomplete offset. Deduplication state is kept both at th
 connection that reads again from the floor finds the same duplicates.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from enum import Enum, auto
 

@@ -3,8 +3,6 @@
 A PUBREL waits for its PUBREC's record. Nothing normally waits for that of a PUBACK or PUBCOMP, so those are collected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from contracts import persisted_record

@@ -1,7 +1,5 @@
 """The forwarded messages of one connection, and the credit that bounds them (I10). No I/O."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Starts and ends delivery to persistent DEVICEs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from functools import partial

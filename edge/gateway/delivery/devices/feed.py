@@ -4,8 +4,6 @@ Nothing is queued in the MQTT core: a message stays in the buffer until the wind
 packet id is free.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection
 from itertools import islice

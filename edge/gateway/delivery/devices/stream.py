@@ -1,7 +1,5 @@
 """The edge's end of its stream with one partition's forwarder (`contracts.link.forwarding`)."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

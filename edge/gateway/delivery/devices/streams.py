@@ -1,7 +1,5 @@
 """Fills the buffers of this edge's persistent DEVICEs from its persisted downlink."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Sends broadcasts in short slices, so that other clients are served in between (I10)."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import OrderedDict

@@ -4,8 +4,6 @@ Offline, a client gets its CONNACK at once and may publish. Its handle is then p
 phases when the link is back. Until then it costs no uplink record, so reconnect loops accumulate nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace

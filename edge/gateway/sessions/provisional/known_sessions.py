@@ -1,7 +1,5 @@
 """The persistent sessions that an edge has served. They decide Session Present while it is offline."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from contracts.session_event import NEVER

@@ -1,7 +1,5 @@
 """The wills of connections that the cluster does not know. Each will is either here or with a session owner (I8)."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

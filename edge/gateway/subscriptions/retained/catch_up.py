@@ -3,8 +3,6 @@
 The coordinator reports such a race. A new coordinator knows of none, so the latest subscriptions read again then too.
 """
 
-from __future__ import annotations
-
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Sends retained messages to one connection as fast as its window, socket and rate limit allow (I10)."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

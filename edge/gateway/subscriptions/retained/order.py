@@ -9,22 +9,16 @@ it or behind it. For one subscriber:
 * If an existing subscription matches, a copy waits until the downlink has passed it: no live message may be lost.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
-from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
 from contracts.retained_record import is_later
 from edge.gateway.matching.local import Subscription
-
-Subscriber = TypeVar("Subscriber")
-Held = TypeVar("Held")
 
 _REMEMBERED = 10_000
 """(filter, topic) pairs whose newest live message with RETAIN is remembered, plus one per retained message."""
@@ -66,7 +60,7 @@ class _Pin:
     evicted: _Live | None = None
 
 
-class LiveOrder(Generic[Subscriber]):
+class LiveOrder[Subscriber]:
     """Tracks the downlink's progress and its latest messages with RETAIN."""
 
     def __init__(self, published: Callable[[int, int], None] = lambda _partition, _offset: None) -> None:
@@ -109,7 +103,7 @@ class LiveOrder(Generic[Subscriber]):
             while waiting and waiting[0][0] < offset:
                 heapq.heappop(waiting)[2]()
 
-    def admit(
+    def admit[Held](
         self,
         partition: int,
         offset: int,
@@ -133,7 +127,7 @@ class LiveOrder(Generic[Subscriber]):
         if self._asking:
             self._ask_again(partition, offset)
 
-    def _above_floors(
+    def _above_floors[Held](
         self, holders: Mapping[Subscriber, Held], topic: str, partition: int, offset: int
     ) -> Mapping[Subscriber, Held]:
         return {

@@ -1,7 +1,5 @@
 """One read of retained messages: fetches its pages as the client consumes them, and survives a coordinator change."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import defaultdict, deque

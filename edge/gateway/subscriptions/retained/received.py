@@ -1,18 +1,16 @@
 """Finds which topics of a new subscription its client already receives (`RetainedFilter.received_by`). No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from contracts.shared_record import is_group
-from edge.gateway.matching.local import LocalSubscriptions, Subscriber
+from edge.gateway.matching.local import LocalSubscriptions
 from sluicemq.formats.topics import overlaps
 
 _MAX_COMPARED = 100  # filters; comparing every pair of many more would hold up the node
 _MAX_CHARACTERS = 200  # of one result, so that a read fits into an edge's request
 
 
-def received_by(
+def received_by[Subscriber](
     local: LocalSubscriptions[Subscriber], subscriber: Subscriber, filter: str, new: Collection[str]
 ) -> tuple[str, ...] | None:
     """The subscriber's filters that overlap this one, apart from the `new` ones; None if any may."""

@@ -4,8 +4,6 @@ Once its subscriptions are durable, a SUBSCRIBE opens one read at the coordinato
 and the copies follow it. The client's later packets and SUBACKs wait for the last copy (I15).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The router can deliver a message before its retained record is written. The old 
 SUBSCRIBE is still owed one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Deduplication and dispatch for application share groups."""
 
-from __future__ import annotations
-
 from contracts.application_shares import SOURCES, GroupDeduplication
 from contracts.share_strategies import UNKNOWN, Origin
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition

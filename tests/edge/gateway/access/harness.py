@@ -1,7 +1,5 @@
 """A gateway's clients and authenticator, with fake providers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Access as the environment configures it: real providers in their threads, a real database, its own timer."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The authenticator: acceptance, ordering and rejection codes."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

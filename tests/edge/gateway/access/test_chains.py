@@ -1,7 +1,5 @@
 """A changed provider chain applies to new connections; existing ones stay connected."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

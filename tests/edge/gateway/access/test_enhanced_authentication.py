@@ -1,7 +1,5 @@
 """Enhanced authentication through the core: a real provider of SCRAM, and a client that speaks it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

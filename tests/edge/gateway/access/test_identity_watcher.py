@@ -1,7 +1,5 @@
 """Database changes reach open connections, and rejected clients are recorded."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from dataclasses import replace
@@ -152,11 +150,12 @@ async def test_cached_rules_and_blocks_apply_during_a_database_outage(
 async def test_rules_changed_during_authentication_apply(database: Database) -> None:
     harness = Watched(database)
     await harness.started()
-    waits = asyncio.Event()
+    has_read, waits = asyncio.Event(), asyncio.Event()
     stale = harness.stored.get("all")
 
     class Slow(Quick):
         async def authenticate(self, attempt: ConnectAttempt) -> Success:  # noqa: ARG002
+            has_read.set()
             await waits.wait()
             return Success(ClientType.DEVICE, stale.rules, "all", stale.id)
 
@@ -164,7 +163,7 @@ async def test_rules_changed_during_authentication_apply(database: Database) -> 
         Slow(lambda _: Success(ClientType.DEVICE, Rules(), "")),
     )
     connection = harness.connect()
-    await until(lambda: len(harness.access._authenticator._pending) == 1)
+    await has_read.wait()
     harness.stored.change_rules({"all": lambda rules: replace(rules, publish=())})
     await look(harness)
     waits.set()

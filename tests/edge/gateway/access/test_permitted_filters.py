@@ -1,7 +1,5 @@
 """Unauthorized filters are rejected, or removed completely when the rules change."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import pytest

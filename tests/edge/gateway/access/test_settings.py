@@ -1,7 +1,5 @@
 """When access control is enabled, and what it costs when disabled."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

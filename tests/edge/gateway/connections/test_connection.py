@@ -1,7 +1,5 @@
 """A connection over loopback sockets: a client that reads no responses costs bounded memory (I10)."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Tracking each client's records in flight, and notifying waiters when they are durable."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts.link.port import FENCED, Result

@@ -1,7 +1,5 @@
 """Fan-out: each client gets each message once for all its filters, even if the router replays it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator

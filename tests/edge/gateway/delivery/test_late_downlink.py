@@ -1,7 +1,5 @@
 """A gateway's consumer gets its partitions long after messages for its clients were written."""
 
-from __future__ import annotations
-
 import pytest
 from confluent_kafka import Producer
 

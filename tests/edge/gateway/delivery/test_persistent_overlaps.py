@@ -1,7 +1,5 @@
 """A persistent client with overlapping filters gets each message from the downlink or the log, never both."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import cast

@@ -1,7 +1,5 @@
 """A client is accepted only after its QoS 2 exchanges are recovered and its subscriptions rerouted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any

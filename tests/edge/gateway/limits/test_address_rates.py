@@ -1,7 +1,5 @@
 """Connection rates per address."""
 
-from __future__ import annotations
-
 import pytest
 
 from configuration.rates import Window

@@ -1,7 +1,5 @@
 """Per-client publish and delivery rates, across reconnects."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Rates by key: reconnecting does not reset a rate, and idle keys cost no memory."""
 
-from __future__ import annotations
-
 import gc
 
 from hypothesis import given

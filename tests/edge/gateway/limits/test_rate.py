@@ -1,7 +1,5 @@
 """Rates never exceed their windows, whatever the clock does."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

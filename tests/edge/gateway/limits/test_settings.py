@@ -1,7 +1,5 @@
 """The settings of limits, by TBMQ's names."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic import ValidationError
 

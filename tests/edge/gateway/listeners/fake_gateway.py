@@ -1,12 +1,10 @@
 """A fake gateway that accepts every client and records events, for transport tests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection, Outbox
@@ -29,14 +27,13 @@ from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.counters import Counters
 
-T = TypeVar("T")
 MESSAGE_BYTES = 4_096
 """The size limit of a WebSocket message."""
 UNSENT_BYTES = 65_536
 """Buffered bytes at which a client counts as slow."""
 
 
-async def within(awaitable: Awaitable[T]) -> T:
+async def within[T](awaitable: Awaitable[T]) -> T:
     """Await with a timeout."""
     async with asyncio.timeout(30):
         return await awaitable

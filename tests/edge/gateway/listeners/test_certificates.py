@@ -1,7 +1,5 @@
 """Listener PEM files: errors give the remedy, and changes are loaded once complete."""
 
-from __future__ import annotations
-
 import shutil
 import ssl
 from pathlib import Path

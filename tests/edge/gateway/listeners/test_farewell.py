@@ -1,7 +1,5 @@
 """Closing on real sockets: the client can read the last packet even if it keeps sending."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """No WebSocket input raises an exception, and malformed input closes the connection."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """PROXY protocol headers: parsing, no over-reading, and malformed input."""
 
-from __future__ import annotations
-
 import struct
 from ipaddress import IPv4Address, IPv6Address
 

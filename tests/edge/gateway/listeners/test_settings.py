@@ -1,7 +1,5 @@
 """Listener settings: environment names, fallbacks and validation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, cast
 

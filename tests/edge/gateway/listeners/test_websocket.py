@@ -1,7 +1,5 @@
 """The WebSocket transport over loopback sockets, against the library's client and raw bytes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -120,8 +118,8 @@ async def test_subprotocol_negotiation(
 @pytest.mark.parametrize(
     ("sent", "status"),
     [
-        (request(method="POST"), None),
-        (request(http="1.0"), None),
+        (request(method="POST"), 405),
+        (request(http="1.0"), 505),
         (request(Content_Length="3"), None),
         (request(Upgrade=""), 426),
         (request(Connection="é"), 400),
@@ -130,7 +128,7 @@ async def test_subprotocol_negotiation(
         (request(Sec_WebSocket_Protocol="mq tt;,,"), 400),
         (b"\x10\x0e\x00\x04MQTT\n\n", None),
         (b"GET /mqtt HTTP/1.1\r\n" + b"\xff\x00: \x01\r\n" * 3, None),
-        (b"a" * 9_000, None),
+        (b"a" * 9_000, 414),
         (b"GET /mqtt HTTP/1.1\r\n" + b"".join(b"X-%d: %s\r\n" % (n, b"y" * 1_000) for n in range(20)), 431),
         (request() + b"\x82\x80\0\0\0\0", 400),  # a frame before the answer
         (request() + b"\xff\xff", None),

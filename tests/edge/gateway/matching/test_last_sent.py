@@ -1,7 +1,5 @@
 """Retained copies and live messages of one topic in a session's log: stale ones are not sent."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from contracts.persisted_record import Message

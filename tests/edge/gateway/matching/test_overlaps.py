@@ -1,7 +1,5 @@
 """Overlapping filters: how a client gets what matches several of its filters, and by which record."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts.routed_record import RULE_STRIDE, RULES, Route

@@ -1,7 +1,5 @@
 """`$SYS` client events: topics, payloads, and when."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

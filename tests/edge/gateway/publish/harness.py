@@ -1,7 +1,5 @@
 """Both halves of the publish path, with a barrier and a producer that the test controls."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Rejected publishes are not written, and their acknowledgements stay in order."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """When publishes are acknowledged, and how many may wait."""
 
-from __future__ import annotations
-
 import pytest
 from confluent_kafka import KafkaError
 

@@ -1,7 +1,5 @@
 """How a gateway applies and answers administrative commands."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, cast

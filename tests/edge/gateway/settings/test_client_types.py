@@ -1,7 +1,5 @@
 """Which clients are APPLICATIONs, and how their sessions record it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Auto-subscribe rules: validation, client selection, and that no client id widens a filter."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

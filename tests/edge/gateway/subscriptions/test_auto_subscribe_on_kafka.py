@@ -1,7 +1,5 @@
 """Auto-subscribe on a real Kafka: the record is written without a SUBSCRIBE, and again on resume."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Filters that nobody may subscribe to, and the settings of what MQTT leaves to the server."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic import ValidationError
 

@@ -1,7 +1,5 @@
 """Claiming and releasing exclusive subscriptions across two gateways on a real Kafka."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

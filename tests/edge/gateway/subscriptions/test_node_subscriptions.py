@@ -1,7 +1,5 @@
 """When a client's records are in the subscription log, and what waits for that."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, cast
 

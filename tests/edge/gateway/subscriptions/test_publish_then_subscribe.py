@@ -1,7 +1,5 @@
 """A subscription does not apply to what its client published before it, even if the node has that route (I15)."""
 
-from __future__ import annotations
-
 from edge.gateway.matching.local import Subscription
 from tests.edge.gateway.delivery import test_fanout
 from tests.edge.gateway.publish import test_ingress

@@ -1,7 +1,5 @@
 """A client reconnects to another gateway: from its CONNACK on, publishes are routed there."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The steps that a tracer writes."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """I7: who stays connected, and who can connect, when a gateway or Kafka is killed."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.live.failures.kills import Scene

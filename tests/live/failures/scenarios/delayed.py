@@ -1,7 +1,5 @@
 """Delayed messages while gateways die: each is published once, unless it was cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from concurrent.futures import ThreadPoolExecutor
@@ -87,7 +85,7 @@ async def cancellations_report_the_truth(scene: Scene) -> None:
         for topic in distant:  # a slow machine may publish some of the others before they are seen
             assert await asyncio.to_thread(clients.view.follower.wait_for, partial(is_listed, topic), 120)
         leads_ms = itertools.cycle((100, 10, 0, -10, -500))
-        cancelling = asyncio.gather(*map(is_cancelled, waiting.values(), leads_ms))
+        cancelling = asyncio.gather(*map(is_cancelled, waiting.values(), leads_ms, strict=False))
         await scene.restart()
         cancelled = set(itertools.compress(waiting, await cancelling))
         threads.shutdown()

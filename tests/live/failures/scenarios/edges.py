@@ -1,7 +1,5 @@
 """An edge's clients stay connected while its coordinators or Kafka restart."""
 
-from __future__ import annotations
-
 from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
 from tests.live.failures.conftest import SECONDS_TO_COME_BACK

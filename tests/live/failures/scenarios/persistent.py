@@ -1,7 +1,5 @@
 """Persistent sessions under crashes: no acknowledged message is lost, and QoS 2 is exactly once, in order (I5, I6)."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """Presence through quick reconnects to another node, and through the kill of a gateway."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Acknowledged retained messages survive when both gateways are killed."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.live.failures.kills import Scene

@@ -1,7 +1,5 @@
 """Shared subscriptions under crashes: each QoS 2 message goes to exactly one member."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 from tests.live.failures.kills import Scene

@@ -1,7 +1,5 @@
 """The state of a persistent session survives its gateway, and both gateways at once."""
 
-from __future__ import annotations
-
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
 from tests.live.device import V5, device, publish_all
 from tests.live.failures.conftest import PARTITIONS

@@ -1,7 +1,5 @@
 """A killed gateway restarts on its port and loses its clients' subscriptions, without affecting other clients."""
 
-from __future__ import annotations
-
 import asyncio
 
 from confluent_kafka import Consumer, TopicPartition

@@ -1,7 +1,5 @@
 """I1, I3 and I4: killing the router's JVM or Kafka under traffic causes no loss, duplicates or reordering."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable

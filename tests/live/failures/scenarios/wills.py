@@ -1,7 +1,5 @@
 """I8: a gateway is killed, and another one publishes its clients' wills, each once and at its time."""
 
-from __future__ import annotations
-
 import asyncio
 
 from edge.client import ConnectionLostError

@@ -1,7 +1,5 @@
 """Application feeds: deliveries, progress reports and back-pressure."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable, Collection

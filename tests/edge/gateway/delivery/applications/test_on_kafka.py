@@ -1,7 +1,5 @@
 """Applications on two gateways and a real Kafka; the test stands in for the router."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Read progress: deduplication, the floor, and resuming from saved progress."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """A client of a feed: the real MQTT core on both ends, without a socket."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping
 

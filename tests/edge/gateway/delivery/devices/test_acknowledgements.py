@@ -1,7 +1,5 @@
 """When a DEVICE's acknowledgements are written."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

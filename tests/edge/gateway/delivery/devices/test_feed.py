@@ -1,7 +1,5 @@
 """Feeds: what a client is sent, in what order and under which packet ids, whatever it answers."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Subscribing again has the same effect for a DEVICE and an APPLICATION as for a clean session."""
 
-from __future__ import annotations
-
 import pytest
 
 from contracts import persisted_record, retained_record

@@ -1,7 +1,5 @@
 """A certificate authority of the tests' own, in PEM files."""
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 from dataclasses import dataclass
@@ -130,7 +128,7 @@ def _identified(
     *,
     is_authority: bool,
 ) -> x509.CertificateBuilder:
-    """The key identifiers and key usage that strict verifiers require, such as Python 3.13 and later."""
+    """The key identifiers and key usage that strict verifiers require, such as Python's default context."""
     signer = issuer.private_key.public_key() if issuer else key
     usage = x509.KeyUsage(
         digital_signature=not is_authority, key_cert_sign=is_authority, crl_sign=is_authority,

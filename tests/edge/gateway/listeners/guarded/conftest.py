@@ -1,7 +1,5 @@
 """All tests here run on both event loops, and leave no task and no descriptor behind."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Client certificates, and reloading the listener's certificate."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil
@@ -31,7 +29,7 @@ async def shown(settings: dict[str, Any], own: ssl.SSLContext) -> tuple[bytes, .
             async with tls_client(listeners.tls, own) as client:
                 await client.enter()
                 return fake_gateway.inside[0].certificates
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             await eventually(lambda: fake_gateway.counters.failed_handshakes == 1, "it is counted")
             assert (fake_gateway.inside, fake_gateway.counters.connections) == ([], 0)
             return None

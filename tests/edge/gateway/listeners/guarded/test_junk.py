@@ -1,7 +1,5 @@
 """Connections that never reach MQTT block no client and leak nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Listeners behind proxies, and those with a limit, without TLS and with it: on real sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

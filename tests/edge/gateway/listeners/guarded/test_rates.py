@@ -1,7 +1,5 @@
 """Connection rates: exceeding the per-address rate rejects, exceeding the total rate delays."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """TLS listeners on real sockets: handshakes, and the same guarantees as over TCP."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import ssl

@@ -1,7 +1,5 @@
 """Packet-level and misbehaving clients for TLS listeners."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import ssl

@@ -1,7 +1,5 @@
 """Retained copies and live messages against a model of a log, its downlink and its view: nothing goes backwards."""
 
-from __future__ import annotations
-
 import random
 
 from hypothesis import given
