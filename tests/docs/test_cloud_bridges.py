@@ -93,7 +93,8 @@ class Service(StandIn):
 @pytest.mark.parametrize(("block", "limits"), [(0, AWS), (1, EVENT_GRID)], ids=["AWS IoT Core", "Event Grid"])
 async def test_the_bridge_stays_within_the_limits(tmp_path, local, ours, block, limits):  # noqa: F811
     files, service, protocols = write_certificates(tmp_path), Service(limits), set()
-    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=files.authority)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_verify_locations(files.authority)
     tls.verify_mode = ssl.CERT_REQUIRED
     tls.load_cert_chain(files.broker)
     tls.set_alpn_protocols([limits.alpn or "mqtt"])

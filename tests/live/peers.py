@@ -13,6 +13,7 @@ from edge.client import Client
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.formats.mount_points import MountPoint
 
 V3_1, V3_1_1, V5 = ProtocolVersion.V3_1, ProtocolVersion.V3_1_1, ProtocolVersion.V5
 TIMEOUT = 60.0
@@ -128,6 +129,10 @@ def check_all_since(came: list[int], since: int, end: int) -> None:
     assert [number for number in came if number >= since] == list(range(since, end))
 
 
+mount: MountPoint | None = None
+"""That of all clients. The simulation sets it from its command line."""
+
+
 def sibling(topic: str, prefix: str, partitions: int = 4) -> str:
     """A topic that starts with `prefix` and shares the partition of `topic` in `tbmq.msg.all`.
 
@@ -135,7 +140,7 @@ def sibling(topic: str, prefix: str, partitions: int = 4) -> str:
     """
 
     def partition(name: str) -> int:
-        return int(murmur2(name.encode()) & 0x7FFF_FFFF) % partitions
+        return int(murmur2((mount.topic(name) if mount else name).encode()) & 0x7FFF_FFFF) % partitions
 
     return next(
         name

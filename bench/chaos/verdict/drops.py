@@ -152,14 +152,30 @@ def _unreceived(evidence: Evidence, subscriber: Subscriber) -> int:
     connection = subscriber.session.connections[0]
     outages = evidence.health.outages(connection.ended_at, connection.closed_at, connection.node)
     until = max([connection.closed_at + CLOSING, *(outage.over_at for outage in outages)])
+    passed_on = _passed_on_before(evidence, subscriber.session)
     count = 0
     for topic in subscriber.receptions:
         for message in topic.messages:
-            if message.sent_at < until and connection.opened_at < message.routed_at:
+            is_new = connection.opened_at < message.routed_at
+            # A group also gives a new member the older messages that it still holds.
+            was_waiting = subscriber.is_member and (message.topic, message.number) not in passed_on
+            if message.sent_at < until and (is_new or was_waiting):
                 count += message.max_copies - (message.number in topic.first_at)
         if any(message.retain for message in topic.messages):
             count += sum(change.qos is not None for change in topic.changes)
     return count
+
+
+def _passed_on_before(evidence: Evidence, session: Session) -> set[tuple[str, int]]:
+    """The topics and numbers of what a session's groups had delivered before it began."""
+    filters = {change.filter for change in session.changes}
+    members = (member for group in evidence.groups if group.name in filters for member in group.members)
+    return {
+        (arrival.topic, arrival.number)
+        for member in members
+        for arrival in member.arrivals
+        if arrival.at < session.connections[0].opened_at
+    }
 
 
 def _check_clean_members(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:

@@ -2,7 +2,6 @@
 
 import json
 import os
-import select
 import signal
 import socket
 import subprocess
@@ -18,6 +17,7 @@ import httpx
 import pytest
 
 from admin.stack.ports import free_ports
+from tests.processes import wait_until_gone
 
 pytestmark = [
     pytest.mark.long,
@@ -39,19 +39,6 @@ def processes(mark: str) -> set[int]:
         except OSError:
             continue  # It has ended meanwhile.
     return found
-
-
-def wait_until_all_are_gone(pids: set[int], seconds: float = 30) -> None:
-    for pid in pids:
-        try:
-            end = os.pidfd_open(pid)
-        except ProcessLookupError:
-            continue
-        try:
-            readable, _, _ = select.select([end], [], [], seconds)
-            assert readable, f"process {pid} is still there: {Path(f'/proc/{pid}/cmdline').read_bytes()!r}"
-        finally:
-            os.close(end)
 
 
 def first_run(administration: str) -> dict[str, bool]:
@@ -124,7 +111,7 @@ def test_up(tmp_path: Path) -> None:
         assert len(started) >= 5  # the command, its watcher, Kafka, the router's JVM and Python, the gateway
         process.kill()
         process.wait()
-        wait_until_all_are_gone(started)
+        wait_until_gone(started)
 
     # Restart immediately on the same folder and port, then stop cleanly.
     with running_up(tmp_path, port, mark) as (process, ready):
@@ -132,5 +119,5 @@ def test_up(tmp_path: Path) -> None:
         started = processes(mark)
         process.send_signal(signal.SIGTERM)
         assert process.wait(60) == 0
-        wait_until_all_are_gone(started, seconds=5)
+        wait_until_gone(started, seconds=5)
         assert processes(mark) == set()

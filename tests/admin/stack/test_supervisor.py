@@ -1,7 +1,6 @@
 """Components are restarted, stopped in order, and never outlive their supervisor. Tiny programs stand in."""
 
 import os
-import select
 import signal
 import subprocess
 import sys
@@ -15,6 +14,7 @@ from admin.errors import PartError
 from admin.stack.process import ChildProcess
 from admin.stack.reaper import Reaper
 from admin.stack.supervisor import MAX_FALSE_STARTS, Part, Supervisor
+from tests.processes import has_ended, wait_until_gone
 
 READY = "print('READY', 'now', flush=True)"
 WAIT = "import signal; signal.pause()"
@@ -134,12 +134,7 @@ def test_child_processes_end_with_their_component(tmp_path: Path) -> None:
         first = int(supervisor.wait_for("a", "READY", 20))
         os.kill(supervisor.pid("a"), signal.SIGKILL)
         supervisor.wait_for_restart("a", 0, "READY", 20)
-        assert is_gone(first) or _is_zombie(first)
-
-
-def _is_zombie(pid: int) -> bool:
-    # If a container's init process does not reap orphans, they remain as zombies.
-    return ") Z " in Path(f"/proc/{pid}/stat").read_text()
+        assert has_ended(first)
 
 
 @pytest.mark.integration
@@ -158,18 +153,8 @@ signal.pause()
     with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True) as parent:
         assert parent.stdout is not None
         pids = [int(pid) for pid in parent.stdout.readline().split()]
-        ends = [os.pidfd_open(pid) for pid in pids]
         parent.kill()
-    for end in ends:
-        _wait_for_end(end)
-
-
-def _wait_for_end(pidfd: int) -> None:
-    try:
-        readable, _, _ = select.select([pidfd], [], [], 20)
-        assert readable
-    finally:
-        os.close(pidfd)
+    wait_until_gone(pids, 20)
 
 
 def test_the_reaper_spares_released_processes() -> None:

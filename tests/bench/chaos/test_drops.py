@@ -139,3 +139,13 @@ def test_the_totals_have_each_processs_latest_drop_counters():
         "router_dropped_missing": 2,
         "sink_dropped_limit": 5,
     }
+
+
+@pytest.mark.parametrize(("passed_on_at", "is_possible"), [(101, True), (0, False)])
+def test_a_member_can_overflow_with_what_its_group_still_held_when_it_joined(passed_on_at, is_possible):
+    traffic = Traffic(queued=5)
+    traffic.client(GROUP).receive(range(80)).receive(range(80, 200), at=passed_on_at)
+    brief = traffic.client(GROUP, is_persistent=False).leave(99.5, OVERFLOWED)
+    brief.session.connections[0].opened_at = 99
+    violations = count(traffic, at=105, disconnected_slow=1).violations()
+    assert any("disconnected_slow" in violation for violation in violations) != is_possible

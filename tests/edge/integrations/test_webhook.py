@@ -110,7 +110,8 @@ async def test_a_message_waits_while_its_dead_letter_is_denied(tmp_path, connect
 async def test_secrets_reach_only_the_endpoint(tmp_path, local, ours, monkeypatch, caplog):
     caplog.set_level(logging.DEBUG)
     files = write_certificates(tmp_path)
-    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=files.authority)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_verify_locations(files.authority)
     tls.verify_mode = ssl.CERT_REQUIRED
     tls.load_cert_chain(files.broker)
     answers = [400, 500, None]

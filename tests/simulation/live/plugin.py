@@ -9,6 +9,8 @@ import pytest
 
 import admin.stack.embedded
 import admin.stack.kafka
+from sluicemq.formats.mount_points import MountPoint
+from tests.live import peers
 from tests.simulation.cluster import KAFKA
 from tests.simulation.installation import number_instances
 from tests.simulation.live import blocking_sockets
@@ -37,6 +39,8 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     config.stash[IS_SIMULATED] = True
     SimulatedStack.mount_point = config.getoption("--mount-point")
+    if SimulatedStack.mount_point:
+        peers.mount = MountPoint(SimulatedStack.mount_point)
     config.option.log_format = "%(simulated)s %(levelname)s %(name)s: %(message)s"
     logging.setLogRecordFactory(_log_record)
 

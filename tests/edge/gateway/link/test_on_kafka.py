@@ -100,6 +100,7 @@ async def test_an_expired_lease_publishes_wills_and_keeps_late_publishes(cluster
     await within(peer.client.ended)
     with pytest.raises(ConnectionLostError):  # After a PUBACK, its next message could overtake this one.
         await acknowledgement
+    await eventually(lambda: fatal, "the end of the edge")
     assert [type(error) for error in fatal] == [LeaseExpiredError]
     async with asyncio.timeout(60):
         while len(found := await published(cluster, "t")) < 2:
