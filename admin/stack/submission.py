@@ -229,6 +229,9 @@ def _extended(chosen: Mapping[str, str], name: str, jars: Sequence[Path], separa
 
 def _environment(home: Path, master: str, *, remote_driver: bool) -> dict[str, str]:
     defaults = spark_environment(home)
+    if "HOME" not in os.environ:
+        # For a dynamic user of systemd, Java would take "?" as the home folder, and spark-submit rejects that.
+        defaults["HOME"] = "/"
     if not _is_local(master):
         del defaults["SPARK_LOCAL_IP"]
     if remote_driver:

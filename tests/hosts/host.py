@@ -14,8 +14,10 @@ from tests.hosts.commands import run, wait_for
 from tests.hosts.debian import CACHE, debian_root
 from tests.hosts.releases import CURRENT, OPT, PREVIOUS, RUNTIME
 
+_OLDER_JAVA = "openjdk-17-jre-headless"
+"""For the previous release."""
 STATE = CACHE / "running"
-PACKAGES = ("redis-server", "redis-sentinel", "haproxy", "postgresql", "prometheus")
+PACKAGES = (_OLDER_JAVA, "redis-server", "redis-sentinel", "haproxy", "postgresql", "prometheus")
 
 _JAVA_OPTIONS = (
     "JDK_JAVA_OPTIONS=-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m -XX:+UseSerialGC"
@@ -106,9 +108,8 @@ class Host:
         return run("journalctl", "--quiet", f"--directory={directory}", "--output=short-precise", *options)
 
     def _create_disk(self):
-        for name in ("changes/etc/systemd", "changes/usr/local/bin", "work", "root"):
+        for name in ("changes/etc/systemd", "work", "root"):
             (self.folder / name).mkdir(parents=True)
-        (self.folder / "changes/usr/local/bin/java").symlink_to(f"/opt/{RUNTIME}/bin/java")
         names = {"localhost": "127.0.0.1", **network.ADDRESSES}
         files = {
             "hostname": self.name,

@@ -255,3 +255,9 @@ def test_the_number_of_devices_sizes_the_routers_heaps(printed, monkeypatch, tmp
     assert heaps("router --config", str(file)) == (heap, heap)
     monkeypatch.setenv("SLUICEMQ_DEVICES", "1000000")
     assert heaps("router --conf spark.driver.memory=9g") == ("9g", heap)
+
+
+def test_a_service_without_a_home_gets_one_and_a_user_keeps_theirs(printed, monkeypatch):
+    assert "HOME" not in printed("router").environment
+    monkeypatch.delenv("HOME")
+    assert printed("router").environment["HOME"].startswith("/")
