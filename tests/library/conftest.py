@@ -2,13 +2,20 @@
 
 import os
 from contextlib import ExitStack
+from unittest.mock import patch
 
 import pyspark
 import pytest
 
 import sluicemq.spark as mqtt
 from contracts.kafka_topics import KafkaTopics
-from tests.library.platforms import CONNECT_VARIABLE, SETTINGS, connect_server
+from tests.library.platforms import (
+    CONNECT_VARIABLE,
+    SETTINGS,
+    adapt_to_this_python,
+    connect_server,
+    older_java,
+)
 from tests.routing.broker import Broker
 
 
@@ -16,6 +23,7 @@ from tests.routing.broker import Broker
 def spark(tmp_path_factory):
     """A session in UTC. On another version it starts without the connector, which `session` adds."""
     folder = tmp_path_factory.mktemp("spark")
+    adapt_to_this_python()
     with ExitStack() as stack:
         if os.environ.get(CONNECT_VARIABLE):
             session = mqtt.session(config={"spark.remote": stack.enter_context(connect_server(folder))})
@@ -25,7 +33,8 @@ def spark(tmp_path_factory):
 
             session = stack.enter_context(spark_session(folder))
         else:
-            session = mqtt.session(config=SETTINGS | {"spark.local.dir": str(folder)})
+            with patch.dict(os.environ, older_java()):  # Kafka keeps the current one.
+                session = mqtt.session(config=SETTINGS | {"spark.local.dir": str(folder)})
             stack.callback(session.stop)
         session.conf.set("spark.sql.session.timeZone", "UTC")
         session.conf.set("spark.sql.shuffle.partitions", "2")

@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 from contextlib import contextmanager
+from operator import attrgetter
 from pathlib import Path
 
 import pyspark
@@ -41,6 +42,12 @@ def older_java():
     return pytest.skip("Java 17 is not installed")
 
 
+def adapt_to_this_python():
+    """The tests need this Python, and Spark 3.5's cloudpickle calls a private function of `pickle` that has changed."""
+    if pyspark.__version__.startswith("3."):
+        pyspark.cloudpickle.cloudpickle._getattribute = lambda owner, name: (attrgetter(name)(owner), None)
+
+
 @contextmanager
 def connect_server(folder):
     """Run the Connect server of the imported PySpark, and yield its URL."""
@@ -72,6 +79,8 @@ def connect_server(folder):
     }
     if pyspark.__version__.startswith("4.2."):
         environment |= submit_environment()  # with the class archive
+    else:
+        environment |= older_java()
     log = folder / "connect.log"
     with (
         log.open("w") as output,

@@ -46,7 +46,7 @@ def run_tests(version, api, keywords, root):
     environment = os.environ | {CONNECT_VARIABLE: "1" if api == "connect" else ""}
     if version != "4.2":
         # Before 4.1, PySpark's stateful pandas functions fail with a recent pyarrow.
-        folders = (installed(f"pyspark=={version}"), installed("pyarrow==20.0.0"))
+        folders = (installed(f"pyspark=={version}"), installed("pyarrow==22.0.0"))
         environment["PYTHONPATH"] = os.pathsep.join(map(str, folders))
     # Older versions of PySpark use what Python and pandas have since deprecated.
     options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore"]
