@@ -18,6 +18,8 @@
 # subscriptions. It needs Spark, but no broker.
 
 # %%
+import os
+import sys
 from operator import attrgetter
 
 import matplotlib.pyplot as plt
@@ -35,6 +37,7 @@ from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.formats.topics import candidate_keys, matches, shape_of
 
 # %%
+os.environ.setdefault("PYSPARK_PYTHON", sys.executable)  # or Spark's workers take the `python3` on PATH
 spark = (
     SparkSession.builder.master("local[1]")
     .config("spark.driver.host", "127.0.0.1")  # or Spark listens on this machine's network address

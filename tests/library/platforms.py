@@ -42,6 +42,11 @@ def older_java():
     return pytest.skip("Java 17 is not installed")
 
 
+def java_for_this_spark():
+    """The variables to add when the imported PySpark starts a JVM."""
+    return {} if pyspark.__version__.startswith("4.2.") else older_java()
+
+
 def adapt_to_this_python():
     """The tests need this Python, and Spark 3.5's cloudpickle calls a private function of `pickle` that has changed."""
     if pyspark.__version__.startswith("3."):
@@ -77,10 +82,9 @@ def connect_server(folder):
         "PYSPARK_PYTHON": sys.executable,
         "SPARK_LOCAL_IP": "127.0.0.1",
     }
+    environment |= java_for_this_spark()
     if pyspark.__version__.startswith("4.2."):
         environment |= submit_environment()  # with the class archive
-    else:
-        environment |= older_java()
     log = folder / "connect.log"
     with (
         log.open("w") as output,

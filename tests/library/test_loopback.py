@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from sluicemq.spark.sessions import _master
+from tests.library.platforms import java_for_this_spark
 
 LISTENERS = """
 import psutil
@@ -43,6 +44,7 @@ def test_every_listener_is_on_loopback():
     environment = {
         name: value for name, value in os.environ.items() if not name.startswith(("SPARK_", "PYSPARK_"))
     }
+    environment |= java_for_this_spark()
     done = subprocess.run(
         [sys.executable, "-c", LISTENERS], env=environment, capture_output=True, text=True, check=True
     )
