@@ -93,4 +93,6 @@ def shortened(value: str) -> str:
 def quoted(value: str) -> str:
     """A value for a message."""
     text = shortened(value)
-    return "unset" if not text else f"'{text}'" if text.isprintable() else json.dumps(text)
+    if not text:
+        return "unset"
+    return f"'{text}'" if text.isprintable() else json.dumps(text)

@@ -89,7 +89,8 @@ class Overflow:
         """
         dropped, loaded, released = settlement
         finished = max(finished - released, 0)
-        remaining = unsettled = max(self.unsettled - finished, 0)
+        unsettled = max(self.unsettled - finished, 0)
+        remaining = unsettled
         if self._has(dropped):
             remaining = min(unsettled, max(self.total - dropped.total - min(later, finished), 0))
         rest = replace(

@@ -180,7 +180,8 @@ class RetainedView:
             # A publisher's fast clock must not prolong a message's life.
             published_at = min(message.properties.published_at_ms or now_ms, now_ms)
             expires_at = published_at + expiry * 1_000
-            sequence = self._sequence = self._sequence + 1
+            self._sequence += 1
+            sequence = self._sequence
         self._forget(message.topic)
         if record.subscriptions_read != self._last_read:  # consecutive records share one tuple
             self._last_read = record.subscriptions_read
@@ -212,8 +213,10 @@ class RetainedView:
         if (deletion := self._deletions.pop(topic, None)) is not None:
             self._deletion_bytes -= charged_bytes(deletion.record)
         elif (held := self._index.get(topic)) is not None:
-            self._expiring -= held.expires_at_ms is not None
-            self.charged_messages -= held.size > 0
+            if held.expires_at_ms is not None:
+                self._expiring -= 1
+            if held.size > 0:
+                self.charged_messages -= 1
             self.charged_bytes -= held.size
             if held.client_id.startswith(TENANT_ID_PREFIX):
                 self._charge_tenant(held, -1)

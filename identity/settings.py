@@ -139,7 +139,12 @@ def load_settings(
         InvalidError: A setting is invalid.
     """
     names = _loaded(OrderSettings, {}).providers
-    source = ENVIRONMENT if names else NONE if order is None else DATABASE
+    if names:
+        source = ENVIRONMENT
+    elif order is None:
+        source = NONE
+    else:
+        source = DATABASE
     return replace(settings_of(names or order or (), stored or {}), source=source)
 
 

@@ -26,7 +26,8 @@ class Pacer:
         """When the next batch should begin."""
         self.is_crowded = False
         """Whether the latest batches had many senders."""
-        self._began_at = self._pause = 0.0
+        self._began_at = 0.0
+        self._pause = 0.0
         self._senders: dict[Hashable, int] = {}
         """Each with the fewest pauses that its work may wait."""
         self._latest: deque[Hashable] = deque(maxlen=_LATEST)

@@ -88,7 +88,8 @@ class ClockWatch:
             self._stopping.wait(_TICK)
 
     def _compare(self) -> tuple[list[Reading], bool]:
-        machine_ms, before_ms = _machine_clock(), self._used_ms  # first, so that a step meanwhile is noticed
+        machine_ms = _machine_clock()  # first, so that a step meanwhile is noticed
+        before_ms = self._used_ms
         readings = self._read()
         confirmed_ms = self._vote(readings, machine_ms)
         if confirmed_ms is not None:

@@ -64,7 +64,9 @@ class FailureHistory:
             self.earlier_restarts = report.restarts + 1
             self.last = self.last or (report.last_failure if has_told else _UNREPORTED)
             if not self._has_passed:
-                self.in_a_row += report.failures_in_a_row + (not has_told)
+                self.in_a_row += report.failures_in_a_row
+                if not has_told:
+                    self.in_a_row += 1
         _log.warning("Restart %d, after this failure: %s", self.earlier_restarts, self.last or "unknown")
 
     def failed(self, reason: str) -> None:

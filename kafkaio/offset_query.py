@@ -133,4 +133,5 @@ class OffsetQuery:
             self._look_up_at = time.monotonic() + self._clients.round_trip.limit(_SUSPECT)
 
     def _failed(self, error: KafkaError) -> None:
-        self.error, self._look_up_at = error, time.monotonic() + self._backoff.pause()
+        self.error = error
+        self._look_up_at = time.monotonic() + self._backoff.pause()

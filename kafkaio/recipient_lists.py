@@ -47,7 +47,9 @@ class RecipientLists:
 
     def merge(self, records: Sequence[Acknowledgement]) -> Iterator[tuple[Acknowledgement, list[int]]]:
         """Records with the same effect and order for each client, each with the indexes of those that it replaces."""
-        indexes, longest = count(), sharing.longest_list if (sharing := self.sharing()) else 1
+        indexes = count()
+        sharing = self.sharing()
+        longest = sharing.longest_list if sharing else 1
         for headers, run in groupby(records, attrgetter("headers")):
             by_partition = defaultdict[int, list[int]](list)
             for record in run:

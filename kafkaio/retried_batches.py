@@ -51,9 +51,12 @@ class RetriedBatches[Item]:
 
     async def _run(self) -> None:
         backoff = Backoff()
-        alone = 0
+        alone = 0  # after an unexpected error, so many items are tried one by one
         while self._waiting:
-            most, alone = (1, alone - 1) if alone else (self._most, 0)
+            most = self._most
+            if alone:
+                most = 1
+                alone -= 1
             batch = [item for item in self._waiting[:most] if self._is_wanted(item)]
             del self._waiting[:most]
             try:

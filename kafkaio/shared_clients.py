@@ -122,7 +122,9 @@ class SharedClients:
         """Replace the clients. An idle one learns of a lost machine only when a request to it has timed out."""
         with self._lock:
             replaced = [self._queries, self._admin]
-            self._queries, self._admin, self._connected_at = None, None, time.monotonic()
+            self._queries = None
+            self._admin = None
+            self._connected_at = time.monotonic()
             idle = self._idle
             self._idle = {}
             self._lookups = {}

@@ -45,7 +45,8 @@ class TopicCache:
 
     def refresh(self) -> None:
         """List the topics. If Kafka does not answer, the last listing stays."""
-        asked_at = self._asked_at = self._asked_at or time.monotonic()
+        self._asked_at = self._asked_at or time.monotonic()
+        asked_at = self._asked_at
         try:
             found = self._clients.topics(None, self._clients.round_trip.request_seconds)
         except KafkaException as error:

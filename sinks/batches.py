@@ -137,4 +137,6 @@ def _innermost(text: str) -> str:
         return python[-1][:300]
     # Py4J prints the failed call, then the Java exception on a line that starts with a colon.
     causes = [line for line in lines if line.startswith(("Caused by:", ": "))]
-    return (causes[-1].removeprefix(": ") if causes else lines[0] if lines else "no reason given")[:300]
+    if causes:
+        return causes[-1].removeprefix(": ")[:300]
+    return lines[0][:300] if lines else "no reason given"

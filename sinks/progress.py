@@ -97,4 +97,6 @@ class Progress:
             fresh.operations,
         )
         self._logged_batches += self.batches
-        self.batches, self._fresh, self._logged_at = 0, Counters(), at
+        self.batches = 0
+        self._fresh = Counters()
+        self._logged_at = at

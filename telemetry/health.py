@@ -103,7 +103,9 @@ class CachedCheck:
         except Exception as error:  # a check that raises must not count as healthy
             found = Failure(f"the check raised {type(error).__name__}: {error}")
         with self._lock:
-            self._result, self._finished_at, self._started_at = found, self._clock(), None
+            self._result = found
+            self._finished_at = self._clock()
+            self._started_at = None
             self._finished.set()
 
 

@@ -68,7 +68,9 @@ class IntegrationStats:
         if error != self._logged:
             log.warning("Integration %s: %s", self.name, shown)
         self.errors += 1
-        self._logged, self.last_error, self.last_error_at_ms = error, shown, epoch_ms()
+        self._logged = error
+        self.last_error = shown
+        self.last_error_at_ms = epoch_ms()
         return shown
 
     def failed(self, part: str, error: str, topic: str | None = None) -> None:

@@ -295,7 +295,9 @@ def _chart(values: Sequence[float], width: int) -> Text:
 
 
 def _ms(value: float | None) -> str:
-    return "?" if value is None else f"{value:.3g} ms" if value < 1000 else f"{value / 1000:.3g} s"
+    if value is None:
+        return "?"
+    return f"{value:.3g} ms" if value < 1000 else f"{value / 1000:.3g} s"
 
 
 def _bytes(value: int | None) -> str:

@@ -173,7 +173,9 @@ class KafkaFollower:
 
     def _note_ends(self, ends: dict[tuple[str, int], int]) -> None:
         with self._changed:
-            self._ends, self._answered_at, self._kafka_error = ends, time.monotonic(), ""
+            self._ends = ends
+            self._answered_at = time.monotonic()
+            self._kafka_error = ""
             if self._first_ends is None:
                 self._first_ends = ends
             self._note_loaded()

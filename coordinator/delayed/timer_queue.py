@@ -63,19 +63,22 @@ class TimerQueue:
 
     def retry_postponed(self, now_ms: int) -> None:
         """Make postponed messages due again, once they have waited and all other due ones had their turn."""
-        due_ms = self.next_due_ms
-        if now_ms >= self._retry_at_ms and (due_ms is None or due_ms > now_ms):
+        if now_ms >= self._retry_at_ms and not self._has_due(now_ms):
             for entries in self._postponed.values():
                 for entry in entries:
                     heapq.heappush(self._heap, entry)
             self._postponed.clear()
 
     def _due(self, now_ms: int, most: int, most_bytes: int) -> Iterator[tuple[bytes, int]]:
-        while most > 0 and most_bytes > 0 and (due_ms := self.next_due_ms) is not None and due_ms <= now_ms:
+        while most > 0 and most_bytes > 0 and self._has_due(now_ms):
             _, offset, key = heapq.heappop(self._heap)
             most -= 1
             most_bytes -= self._entries[key][1]
             yield key, offset
+
+    def _has_due(self, now_ms: int) -> bool:
+        due_ms = self.next_due_ms
+        return due_ms is not None and due_ms <= now_ms
 
     def _skip(self) -> None:
         while self._heap and not self._is_current(self._heap[0]):

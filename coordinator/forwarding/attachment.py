@@ -118,14 +118,16 @@ class Attachment:
         self._unread.update(self._queue)
         self._queue.clear()
         self._shared.clear()
-        self._bytes = self._stored_from = 0
+        self._bytes = 0
+        self._stored_from = 0
         self._take_held()
 
     # reads
 
     def claim_read(self) -> bool:
         """True once when it is behind, empty and has credit; the caller must then read from `read_from`."""
-        if self.is_reading or self._queue or (self._is_following and not self._unread):
+        is_current = self._is_following and not self._unread
+        if self.is_reading or self._queue or is_current:
             return False
         self.is_reading = self._message_credit > 0 and self.byte_credit > 0
         return self.is_reading

@@ -159,7 +159,8 @@ class Forwarder:
 
 def _steps(records: list[Message], end: int) -> Iterator[tuple[list[Message], int]]:
     """A partition's records in parts for about `_STEP_CLIENTS`, each with the position after it."""
-    start = clients = 0
+    start = 0
+    clients = 0
     for index, record in enumerate(records):
         if clients >= _STEP_CLIENTS:
             yield records[start:index], offset_of(record)

@@ -60,7 +60,8 @@ class RemotePeers:
     def _serve(self, node: str, effects: Effects) -> None:
         self._counters.uplink_records += effects.taken
         self._counters.fenced_connections += len(effects.disconnects)
-        self._counters.expired_leases += effects.has_expired
+        if effects.has_expired:
+            self._counters.expired_leases += 1
         for record in effects.reports:
             self._context.logs.append(record.log, record.key, record.value, record.headers)
         if (epoch := self._epochs.get(node)) is None:

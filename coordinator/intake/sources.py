@@ -94,7 +94,8 @@ class Source:
         """Add the next entry's effects; `prepared` is the publisher's verdict if the entry is a message."""
         self.next_offset = entry.offset + 1
         effects.taken += 1
-        effects.needs_commit |= not isinstance(entry.content, bytes)
+        if not isinstance(entry.content, bytes):
+            effects.needs_commit = True
         self._apply(entry, prepared, effects)
 
     def _apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
@@ -165,7 +166,8 @@ class Uplink(Source):
         self.state.lease_ms = 0
         self.state.fenced = set()
         effects.events.append(LeaseExpired())
-        effects.needs_commit = effects.has_expired = True
+        effects.needs_commit = True
+        effects.has_expired = True
 
     def _apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
         _, envelope, content = entry

@@ -74,7 +74,8 @@ class BrokerValues:
     def __init__(self) -> None:
         self.sums = Sums()
         """The latest."""
-        self._at_ms = self._peak = 0
+        self._at_ms = 0
+        self._peak = 0
         self._averages = {(topic, minutes): 0.0 for topic in _LOADS for minutes in _MINUTES}
 
     def resume(self, published: Callable[[str], bytes]) -> None:

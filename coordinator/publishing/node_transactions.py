@@ -81,7 +81,8 @@ class NodeTransactions:
         self._is_stopping = is_stopping
         self._producer: Producer | None = None
         self._in_doubt: _Attempt | None = None
-        self._failures = self._timeout_ms = 0
+        self._failures = 0
+        self._timeout_ms = 0
         self._recovered_at = 0.0
 
     @property

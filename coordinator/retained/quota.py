@@ -112,7 +112,8 @@ class RetainedQuota:
         with self._lock:
             effect = self._view.take(record, now_ms, position)
             if (reservation := self._reserved.get(record.topic)) is not None:
-                reservation.writes -= not record.is_deletion
+                if not record.is_deletion:
+                    reservation.writes -= 1
                 self._recount(record.topic)
         return effect
 

@@ -34,9 +34,10 @@ def changed(
         if reason is None:
             before = held.get(wanted.filter)
             floors = wanted.floors if before is None else before.floors  # a replacement must miss no message
-            held[wanted.filter] = made = replace(wanted, floors=floors, by_administrator=True)
-            yield Store(subscription_key(client_id, made.filter), made)
-            yield Subscribe(client_id, session.node, made, kind)
+            subscription = replace(wanted, floors=floors, by_administrator=True)
+            held[wanted.filter] = subscription
+            yield Store(subscription_key(client_id, wanted.filter), subscription)
+            yield Subscribe(client_id, session.node, subscription, kind)
     for filter in event.filters:
         gone = [
             ended_filter

@@ -340,7 +340,12 @@ class Ownership:
         expiry = session.expiry if event.expiry is None else event.expiry
         # Another incarnation (a restart, or a fence) knows only that the connection is gone.
         is_known = event.boot == session.boot
-        sent = (_known_sent(session) if event.is_unfed else event.sent) if is_known else None
+        if not is_known:
+            sent = None
+        elif event.is_unfed:
+            sent = _known_sent(session)
+        else:
+            sent = event.sent
         if event.is_sent_partial and (
             session.client_type == APPLICATION or self.returns.may_have_messages(client_id)
         ):
@@ -402,9 +407,8 @@ class Ownership:
         if self._is_of_session(client_id, event.connection):
             if (stored := self._progress.get(client_id)) is None:
                 yield from self.returns.application_began(client_id, event.progress.floor)
-            progress = self._progress[client_id] = (
-                updated(stored, event.progress) if stored else event.progress
-            )
+            progress = updated(stored, event.progress) if stored else event.progress
+            self._progress[client_id] = progress
             yield Store(progress_key(client_id), progress)
 
     def _declined(self, client_id: str, event: SharesDeclined, _now_ms: int) -> Iterator[Effect]:
@@ -595,9 +599,7 @@ class Ownership:
             if session.credentials not in ("", connect.credentials) and not has_expired:
                 is_taken_over = True
                 yield NoteTakeover(client_id, session.credentials, connect.credentials)
-            # The two client types queue messages in different places, so a change of type ends the session.
-            if connect.clean_start or has_expired or connect.client_type != session.client_type:
-                reason = EXPIRED if has_expired else CLEAN_START if connect.clean_start else TYPE_CHANGED
+            if (reason := _reason_to_end(session, connect, has_expired=has_expired)) is not None:
                 yield from self._end(client_id, _known_sent(session), reason, now_ms)  # [MQTT-3.1.2-4]
                 session = None
             else:
@@ -761,6 +763,17 @@ def _applications(session: SessionRecord | None) -> int:
 
 def _known_sent(session: SessionRecord) -> tuple[int, ...] | None:
     return None if session.is_sent_unknown else session.sent
+
+
+def _reason_to_end(session: SessionRecord, connect: ConnectRequested, *, has_expired: bool) -> str | None:
+    """None if the CONNECT resumes the session."""
+    if has_expired:
+        return EXPIRED
+    if connect.clean_start:
+        return CLEAN_START
+    if connect.client_type != session.client_type:
+        return TYPE_CHANGED  # the two types queue their messages in different places
+    return None
 
 
 def _published_bytes(effects: Iterable[Effect]) -> int:

@@ -27,7 +27,8 @@ class Presence:
         """What an earlier owner has postponed is published in any case."""
         self._is_enabled = is_enabled
         self._postponed: dict[str, deque[PresenceChange]] = {}
-        self._sequence = self._retry_at_ms = 0
+        self._sequence = 0
+        self._retry_at_ms = 0
 
     def restore(self, client_id: str, sequence: int, change: PresenceChange | None) -> None:
         """Take a stored record; None for a tombstone."""

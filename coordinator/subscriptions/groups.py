@@ -75,7 +75,8 @@ class ShareGroups:
         self._remove_application(record.client_id, group)
         member = _member(record.client_id, record.node, record.qos, record.kind == DEVICE_KIND, record.online)
         with self._lock:
-            self._online_counts[group] += member.is_online - self._is_online(record.client_id, group)
+            was_online = self._is_online(record.client_id, group)
+            self._online_counts[group] += int(member.is_online) - int(was_online)
             self._groups.setdefault(group, {})[record.client_id] = member
             self._change(group)
         self.version += 1
@@ -89,7 +90,8 @@ class ShareGroups:
             members = self._groups.get(filter)
             if members is None or client_id not in members:
                 return
-            self._online_counts[filter] -= members.pop(client_id).is_online
+            member = members.pop(client_id)
+            self._online_counts[filter] -= int(member.is_online)
             if not members:
                 del self._groups[filter], self._online_counts[filter]
             self._change(filter)

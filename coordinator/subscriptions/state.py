@@ -119,8 +119,10 @@ class SubscriptionState:
 
     def _move(self, key: bytes, location: Location | None, checksum: int = 0) -> str | None:
         previous = self.locations.replace(key, location, checksum)
-        self.pending.bypassing += bool(location and location.bypasses_log)
-        self.pending.bypassing -= bool(previous and previous.bypasses_log)
+        if location and location.bypasses_log:
+            self.pending.bypassing += 1
+        if previous and previous.bypasses_log:
+            self.pending.bypassing -= 1
         if previous is None or (location is not None and location.node == previous.node):
             return None
         return previous.node

@@ -80,11 +80,13 @@ class RefusalPolicy:
         self._earlier_suspects: dict[str, _Suspect] = {}
         self._diverted: dict[str, _Diversions] = {}
         self._allowance = Allowance()
-        self._passed, self._passed_at = 0, -math.inf
+        self._passed = 0
         """The accepted messages that were no suspects."""
+        self._passed_at = -math.inf
         self._is_failing = False
         self._needed = _FAILURES
-        self._suspected_attempt = self._trials = 0
+        self._suspected_attempt = 0
+        self._trials = 0
         self._next_trial_at = 0.0
         self._suspected_at = self._target_failed_at = self._restarted_at = -math.inf
         self._last_diversion = _Diversions(Refusal(Scope.TARGET, ""), 0, -math.inf)
@@ -153,8 +155,10 @@ class RefusalPolicy:
         if not is_invalid and not is_refused_topic:
             suspect = self._suspect(topic, attempt, refusal, now)
             is_to_blame = self._is_to_blame(topic, refusal)
-            suspect.failures += is_to_blame
-            suspect.disconnects += refusal.ends_connection
+            if is_to_blame:
+                suspect.failures += 1
+            if refusal.ends_connection:
+                suspect.disconnects += 1
             is_proven = (
                 is_to_blame
                 and suspect.failures >= self._needed_failures(now)
@@ -163,7 +167,8 @@ class RefusalPolicy:
             if not is_proven and suspect.disconnects != self._max_disconnects:
                 self._report(refusal.text, topic)
                 return False
-            count += suspect.has_failed_successor
+            if suspect.has_failed_successor:
+                count += 1
         self._use_allowance(now, passed_before)
         self._suspects.pop(topic, None)
         self._diverted.pop(topic, None)  # reinserted, so the oldest comes first
@@ -242,7 +247,8 @@ class RefusalPolicy:
         is_proven = self._passed - passed_before >= _PROOFS and now - self._passed_at < _PROOF_SECONDS
         if not is_proven and not self._is_sluicemq:
             self._allowance.use(now)
-            self.is_working &= not self._allowance.is_spent
+            if self._allowance.is_spent:
+                self.is_working = False
 
     def _suspect(self, topic: str, attempt: int, refusal: Refusal, now: float) -> _Suspect:
         if now - self._restarted_at > _MEMORY_SECONDS:
@@ -265,8 +271,10 @@ class RefusalPolicy:
         return diverted.count if diverted and is_current else 0
 
     def _is_to_blame(self, topic: str, refusal: Refusal) -> bool:
-        is_alone = len(self._suspects) == (topic in self._suspects)
-        return self.is_working or (refusal.scope is Scope.TOPIC and is_alone and not self._allowance.is_spent)
+        if self.is_working:
+            return True
+        is_only_suspect = self._suspects.keys() <= {topic}
+        return refusal.scope is Scope.TOPIC and is_only_suspect and not self._allowance.is_spent
 
     def _needed_failures(self, now: float) -> int:
         return self._needed if now - self.recovered_at < _LUCK_SECONDS else _FAILURES

@@ -60,7 +60,8 @@ class RetryQueue[Item: Queued]:
 
     def add(self, item: Item) -> None:
         """Append a message."""
-        item.number = self._added = self._added + 1
+        self._added += 1
+        item.number = self._added
         self._ready.append(item)
 
     def peek(self, now: float, *, is_idle: bool) -> Item | None:
@@ -80,8 +81,8 @@ class RetryQueue[Item: Queued]:
     def take(self, now: float) -> Item:
         """Remove what `peek` has returned, for an attempt."""
         item = self._ready.popleft()
-        policy = self._policy
-        item.attempt = policy.attempts = policy.attempts + 1
+        self._policy.attempts += 1
+        item.attempt = self._policy.attempts
         item.sent_at = now
         return item
 

@@ -81,7 +81,8 @@ class Sender:
         scope = scope_of_disconnect(error.reason_code)
         if connection is not self._connection or scope is Scope.TARGET:
             return
-        error.may_be_refusal |= bool(self._in_flight or self._qos_0_attempt)
+        if self._in_flight or self._qos_0_attempt:
+            error.may_be_refusal = True
         if len(self._in_flight) == 1 and not self._qos_0_attempt and not connection.is_subscribing:
             suspect, _ = self._in_flight.popitem()
             self._queue.refused(suspect, Refusal(scope, str(error), ends_connection=True), _now())

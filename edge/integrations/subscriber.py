@@ -78,7 +78,9 @@ class Subscriber:
                 self._stats.allowed(FILTER, wanted.filter)
 
     def _refused(self, filter: str, reason: str, longest_pause: float) -> None:
-        pause = self._pauses[filter] = min(2 * self._pauses.get(filter, _FIRST_RETRY / 2), longest_pause)
+        doubled = 2 * self._pauses[filter] if filter in self._pauses else _FIRST_RETRY
+        pause = min(doubled, longest_pause)
+        self._pauses[filter] = pause
         self._retry_at[filter] = asyncio.get_running_loop().time() + pause
         self._stats.refused(FILTER, filter, reason)
 

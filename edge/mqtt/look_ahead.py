@@ -81,7 +81,8 @@ def independent_changes(
             names.add(filter)
     for position, (first, body) in enumerate(islice(backlog, MOST_PACKETS)):
         size += len(body)
-        change_bytes += 0 if first >> 4 == PacketType.PUBLISH else len(body)
+        if first >> 4 != PacketType.PUBLISH:
+            change_bytes += len(body)
         if size > _MOST_BYTES or change_bytes > STEP_BYTES:
             return
         try:

@@ -112,9 +112,14 @@ class OrderedServerConnection(ServerConnection):
         self._deferred: DeferredChanges | None = None
         self._changes: list[tuple[Change, int]] = []  # unconfirmed, with their sizes
         self._ahead: LookAhead | None = None
-        self._change_bytes = self._change_kind = self._held_pings = 0
+        self._change_bytes = 0
+        self._change_kind = 0
+        self._held_pings = 0
         self._is_holding = False
-        self._keeps_connect = self._is_will_discarded = self._is_shedding = self._ends_acknowledged = False
+        self._keeps_connect = False
+        self._is_will_discarded = False
+        self._is_shedding = False
+        self._ends_acknowledged = False
         super().__init__(limits, now)
 
     @property
@@ -202,8 +207,9 @@ class OrderedServerConnection(ServerConnection):
             return not self._is_unanswered(self._repeated.packet_id)
         if self._backlog:
             return not self._is_holding and self._can_process(*self._backlog[0], publishes_durable)
-        is_settled = publishes_durable or not self._ends_acknowledged
-        return self._ending is not None and is_settled and (self._deferred is not None or not self._changes)
+        are_publishes_settled = publishes_durable or not self._ends_acknowledged
+        are_changes_settled = self._deferred is not None or not self._changes
+        return self._ending is not None and are_publishes_settled and are_changes_settled
 
     @property
     def _are_answers_next(self) -> bool:
@@ -525,7 +531,11 @@ class OrderedServerConnection(ServerConnection):
             self._send(packet)
 
     def _discard_backlog(self) -> None:
-        self._backlog = self._ahead = self._decoding = self._repeated = self._ending = None
+        self._backlog = None
+        self._ahead = None
+        self._decoding = None
+        self._repeated = None
+        self._ending = None
         self._backlog_bytes = 0
 
     _handlers: ClassVar[dict[int, Handler]] = {

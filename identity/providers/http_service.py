@@ -136,8 +136,11 @@ def check_body(body: Any) -> None:
 def _texts(body: Any) -> list[str]:
     if isinstance(body, str):
         return [body]
-    parts = body.values() if isinstance(body, Mapping) else body if isinstance(body, list) else ()
-    return [text for part in parts for text in _texts(part)]
+    if isinstance(body, Mapping):
+        return _texts(list(body.values()))
+    if isinstance(body, list):
+        return [text for part in body for text in _texts(part)]
+    return []
 
 
 def _placeholders_of(body: Any) -> frozenset[str]:

@@ -69,7 +69,8 @@ class Inspector(TopicAdmin):
                     for partition in topic["partitions"]
                 }
                 is_known = folder.get("total_bytes", -1) > 0
-                free, total = (folder["usable_bytes"], folder["total_bytes"]) if is_known else (None, None)
+                free = folder["usable_bytes"] if is_known else None
+                total = folder["total_bytes"] if is_known else None
                 found.append(LogDirectory(broker["broker"], folder["log_dir"], free, total, sizes))
         return found
 

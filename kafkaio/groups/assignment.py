@@ -211,7 +211,9 @@ class Assignment[State: PartitionState]:
             if slot.loading is None:
                 self._consumer.pause([TopicPartition(self._spec.topic, number)])
                 self._stalls.begin(number, f"partition {number} is still loading")
-                loaders = self._loaders = self._loaders or _Loaders(self._spec)
+                if self._loaders is None:
+                    self._loaders = _Loaders(self._spec)
+                loaders = self._loaders
                 backoff = self._stalls.backoff(number)
                 slot.loading = loaders.pool.submit(self._load, number, slot, loaders.lookup, backoff)
             elif slot.state is None and slot.loading.done():

@@ -63,7 +63,9 @@ class Stalls:
         log.warning("%s: %s; retrying: %s", self._name, what, error, exc_info=traceback)
         for subject in subjects:
             stall = self._stalls.setdefault(subject, _Stall("", self._clock()))
-            stall.reason, stall.pause, stall.loaded_at = f"{what}: {error}", stall.backoff.pause(), None
+            stall.reason = f"{what}: {error}"
+            stall.pause = stall.backoff.pause()
+            stall.loaded_at = None
 
     def loaded(self, partition: int) -> None:
         """A partition is being fetched again. That alone does not end its stall: the same batch may fail again."""

@@ -168,7 +168,8 @@ def _transformed(
             original = by_position[row.partition, row.offset]
             headers = [header.asDict() for header in row.headers]
             after.append(original | {"key": row.topic.encode(), "value": row.value, "headers": headers})
-            changed += _writable(after[-1]) != _writable(original)
+            if _writable(after[-1]) != _writable(original):
+                changed += 1
     failed, error = _failures(transformation.name, rows)
     dropped = len(before) - len(after)
     return HookCounts(transformation.name, len(before), changed, dropped, failed=failed, error=error), after

@@ -130,4 +130,6 @@ def _text(value: object, what: str) -> str:
 
 
 def _as_bytes(value: str | bytes | bytearray | None) -> bytes | None:
-    return value.encode() if isinstance(value, str) else None if value is None else bytes(value)
+    if value is None:
+        return None
+    return value.encode() if isinstance(value, str) else bytes(value)

@@ -129,10 +129,12 @@ class PastPartition:
         for message in self._log.records(self.partition, low, self.end):
             key = hash(message.key())
             offset = message.offset() or 0
-            has_gap |= offset != following
-            has_pair |= key in seen
+            if offset != following:
+                has_gap = True
+            if key in seen:
+                has_pair = True
             seen.add(key)
-            records = records + 1
+            records += 1
             following = offset + 1
         return Evidence(records, has_gap or following != self.end, has_pair)
 

@@ -122,7 +122,8 @@ class HooksFile:
             self._accepted = edit
         elif error != self.error:
             _log.error("The edited hooks are rejected, and the previous ones stay in effect: %s", error)
-        self.error, self._validate_at = error, time.monotonic() + RETRY_SECONDS
+        self.error = error
+        self._validate_at = time.monotonic() + RETRY_SECONDS
 
     def _warn_if_empty(self, configuration: HooksConfiguration) -> None:
         if configuration.is_empty:

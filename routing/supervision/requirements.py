@@ -39,9 +39,10 @@ class Requirements:
         if not self.jvm.has_kafka_connector:
             raise RouterFailedError(NO_CONNECTOR)
         try:
-            partitions = self._partitions = self._partitions or self.count_partitions()
+            self._partitions = self._partitions or self.count_partitions()
         except RouteTableError:
             return None
+        partitions = self._partitions
         slots = self.jvm.task_slots()
         needed = self.queries * partitions
         if slots >= needed:

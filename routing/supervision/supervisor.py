@@ -278,9 +278,10 @@ class Supervisor:
     def _save_last_position(self, query: StreamingQuery) -> None:
         """Without a successor, route what Kafka has by now. After a long stop, the rest would count as deleted."""
         election = self.election
+        stops_as_active = self._stopping.is_set() and election.is_contested and election.is_won
         # Markers do not cover the other topics that hooks may write to.
         may_write_elsewhere = self.hooks is not None and self.rollover_seconds is None
-        if not (self._stopping.is_set() and election.is_contested and election.is_won) or may_write_elsewhere:
+        if not stops_as_active or may_write_elsewhere:
             return
         deadline = time.monotonic() + SECONDS_TO_PASS
         barrier = self._barrier(self.plan, lambda: time.monotonic() > deadline or not query.isActive)

@@ -90,7 +90,7 @@ class Watchdog:
         supervisor = self._supervisor
         if supervisor.stats.state == STANDBY:
             self.has_started = True
-            self.routing = self.stalled = self._output = None
+            self._clear_failures()
         # A stopping router must write no marker after the position that it stores last.
         elif not (supervisor.role.stopping.is_set() and supervisor.role.is_over):
             self._check_routing()
@@ -111,12 +111,13 @@ class Watchdog:
     def _check_routing(self) -> None:
         plan = self._supervisor.plan
         if self._cold_starts != self._supervisor.cold_starts:
-            self._cold_starts, self._starting_since = self._supervisor.cold_starts, self._clock()
+            self._cold_starts = self._supervisor.cold_starts
+            self._starting_since = self._clock()
             self._stall_seconds = START_SECONDS
         self._barrier.skipped = plan.skipped
         try:
             if not self._barrier.has_node():
-                self.routing = self.stalled = self._output = None  # there is nobody to route to
+                self._clear_failures()  # there is nobody to route to
                 return
             began_at = self._clock()
             if self._barrier.probe(SECONDS_TO_ROUTE):
@@ -127,12 +128,15 @@ class Watchdog:
             output = self._barrier.output_size(plan.generation.resumed)
         except KafkaException as error:
             self._fail(f"Kafka is unavailable: {error.args[0].str()}")
-            self._output = self.stalled = None  # a restart would not help
+            self._output = None
+            self.stalled = None  # a restart would not help
             return
         self._fail(f"a message has not come through the router within {waited:.0f} s")
         awaits_kafka = self._supervisor.stats.state == WAITING or self._is_held_back()
         if is_queueing or output != self._output or awaits_kafka:
-            self._output, self._quiet_since, self.stalled = output, self._clock(), None
+            self._output = output
+            self._quiet_since = self._clock()
+            self.stalled = None
         else:
             self._escalate(self._clock() - self._quiet_since)
 
@@ -151,13 +155,18 @@ class Watchdog:
     def _answered(self) -> None:
         self._supervisor.stats.history.passed()
         self.has_started = True
-        self.routing = self.stalled = self._output = None
+        self._clear_failures()
         if self._starting_since is not None:
             # A new batch reloads the table, which can take as long as the start did.
             self._stall_seconds = min(
                 START_SECONDS, max(STALL_SECONDS, 2 * (self._clock() - self._starting_since))
             )
             self._starting_since = None
+
+    def _clear_failures(self) -> None:
+        self.routing = None
+        self.stalled = None
+        self._output = None
 
     def _fail(self, reason: str) -> None:
         self.routing = Failure(reason, self.routing.since if self.routing else time.time())
@@ -168,7 +177,8 @@ class Watchdog:
                 reason = f"nothing was routed for {quiet:.0f} s although Kafka is available"
                 _log.error("The router is stalled: %s; restarting the query", reason)
                 self.stalled = Failure(reason, time.time() - quiet)
-                self._supervisor.stall, self._quiet_since = reason, self._clock()
+                self._supervisor.stall = reason
+                self._quiet_since = self._clock()
         elif self._supervisor.stall is not None and quiet >= self._limit(STOP_SECONDS):
             self._abort(f"{self.stalled.reason}, and the query does not stop. Check the driver's memory.")
         elif quiet >= self._limit(START_SECONDS):

@@ -87,8 +87,13 @@ class PositionFile:
         ends = source.ends()
         topic_id = source.id()
         if not stored.offsets:
-            # Producers choose their timestamps, so the time is only the second choice.
-            offsets = starts if self._start != LATEST else ends if is_new else source.at_time(stored.at_ms)
+            if self._start != LATEST:
+                offsets = starts
+            elif is_new:
+                offsets = ends
+            else:
+                # Producers choose their timestamps, so the time is only the second choice.
+                offsets = source.at_time(stored.at_ms)
         elif topic_id != stored.topic_id:
             self._stats.note(f"{source} was replaced by a new topic, which is read from its beginning.")
             offsets = starts

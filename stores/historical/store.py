@@ -137,7 +137,12 @@ def _points(node: str, rows: Iterable[Any], from_ms: int, step_ms: int) -> list[
     found: dict[int, Point] = {}
     before: int | None = None
     for _, at_ms, value in rows:
-        rise = 0 if before is None else value - before if value >= before else value
+        if before is None:
+            rise = 0
+        elif value < before:
+            rise = value  # the counter has begun again at zero
+        else:
+            rise = value - before
         before = value
         if at_ms < from_ms:
             continue

@@ -111,9 +111,12 @@ def _credentials(credentials: str | None) -> Cell | str:
 
 def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     expiry = found["expiry_seconds"]
-    kept = (
-        "never" if expiry is None else f"{duration(expiry)} after disconnect" if expiry else "on disconnect"
-    )
+    if expiry is None:
+        kept = "never"
+    elif expiry:
+        kept = f"{duration(expiry)} after disconnect"
+    else:
+        kept = "on disconnect"
     content: list[tuple[str, Cell | str]] = [
         ("Type", found["client_type"].capitalize()),
         ("Session expiry", kept),

@@ -60,8 +60,10 @@ def _records(row: Row) -> str:
 def _kept(row: Row) -> str:
     if row["is_compacted"]:
         return "compacted"
-    kept = row["retention_ms"]
-    return "" if kept is None else "unlimited" if kept < 0 else duration(kept / 1000)
+    retention_ms = row["retention_ms"]
+    if retention_ms is None:
+        return ""
+    return "unlimited" if retention_ms < 0 else duration(retention_ms / 1000)
 
 
 def _settings(row: Row) -> None:

@@ -163,7 +163,8 @@ def _portion(read: Read, queue: Iterable[Message]) -> Portion:
         portion.end = offset + 1
         if wanted.has_ended and not is_group(group):
             is_repeat = repeats.is_repeat(message.source_partition, message.source_offset, "", group)
-            portion.discarded += not is_repeat and is_unfinished(offset, group)
+            if not is_repeat and is_unfinished(offset, group):
+                portion.discarded += 1
         if not is_group(group) or group in read.kept_groups or not is_unfinished(offset, group):
             continue
         size += message.memory_bytes

@@ -137,7 +137,8 @@ class IdentityWatcher:
             if not self._is_unavailable:
                 log.warning("Cannot poll the identity database; retrying: %s", error)
             self._is_unavailable = True
-            self._admitted.needs_recheck |= len(known) != len(self._known)
+            if len(known) != len(self._known):
+                self._admitted.needs_recheck = True
             return
         self._is_unavailable = False
         self._take(found, ids, {connection for connection, _ in present})

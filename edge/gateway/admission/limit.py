@@ -48,7 +48,8 @@ class ConnectLimit:
         self._tolerance = 1.0
         """The part of the queueing that the clients have the patience for."""
         self._samples: list[float] = []
-        self._peak = self._left = 0
+        self._peak = 0
+        self._left = 0
         self._loop_delay = 0.0
         self._round_began_at = self._active_at = 0.0
         self._packets: dict[int, int] = {}
@@ -103,7 +104,8 @@ class ConnectLimit:
         if began_at < self._round_began_at:
             return
         self._samples.append(now - began_at)
-        self._left += has_left
+        if has_left:
+            self._left += 1
         if len(self._samples) >= self.places // 2 or now - self._round_began_at >= _ROUND:
             change = max(1 + _LEAVING_SHARE - self._left / len(self._samples), 1 / _LARGEST_STEP)
             self._tolerance = min(max(self._tolerance * change, _LEAST_TOLERANCE), 1.0)
@@ -127,5 +129,6 @@ class ConnectLimit:
         self.value = value
         self._round_began_at = now
         self._samples = []
-        self._peak = self._left = 0
+        self._peak = 0
+        self._left = 0
         self._loop_delay = 0.0

@@ -470,10 +470,12 @@ class Connection(ClientState, asyncio.Protocol):
 
     def _limit_unsent(self) -> None:
         unsent = self._unsent
-        size, answers = (unsent.size, unsent.answer_bytes) if unsent else (0, 0)
+        size = unsent.size if unsent else 0
+        answer_bytes = unsent.answer_bytes if unsent else 0
         self.is_slow = self.is_congested and (self.is_slow or size >= self._unsent_limit)
-        if self._is_held_back != (answers > _UNREAD_ANSWER_BYTES):
-            self._is_held_back = not self._is_held_back
+        is_held_back = answer_bytes > _UNREAD_ANSWER_BYTES
+        if is_held_back != self._is_held_back:
+            self._is_held_back = is_held_back
             self._read_as_allowed()
         if self._budget is not None:
             self._budget.charge(self, unsent.droppable_bytes if unsent else 0)
@@ -721,7 +723,9 @@ class Connection(ClientState, asyncio.Protocol):
         if self.full_window is not None:
             self.full_window.close()
         self.forget_old_history()
-        self._initial = self._early_answer = self.feed = None
+        self._initial = None
+        self._early_answer = None
+        self.feed = None
         self._cancel_stall_timer()
         if self._drain_timer is not None:
             self._drain_timer.cancel()

@@ -62,7 +62,8 @@ class InitialMessages:
     def update(self) -> bool:
         """Release what need not wait any longer. False once all messages are sent."""
         core = self._connection.core
-        self._is_overdue |= core.is_draining or not core.is_holding
+        if core.is_draining or not core.is_holding:
+            self._is_overdue = True
         if self._acknowledge is not None and (self._is_overdue or self._are_sent()):
             acknowledge = self._acknowledge
             self._acknowledge = None

@@ -70,7 +70,8 @@ class Sender:
         self._is_writing = False
         """Whether it has begun the message of its claim."""
         self._unwritten = 0
-        self._last_sent = connection.last_sent = connection.last_sent or LastSent()
+        connection.last_sent = connection.last_sent or LastSent()
+        self._last_sent = connection.last_sent
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
         release a later message with the same id before resending it (I5)."""

@@ -182,7 +182,8 @@ class Clients:
         handle.is_taken_over = answer.is_taken_over
         handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
-        handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
+        if answer.session_present:
+            handle.is_persistent = True  # its queue is served even if the expiry is now 0
         if answer.history is not None and answer.history.changes:
             self._registry[handle].history = SubscriptionHistory(answer.history)
         # Unless it is known what was sent, a newer value could suppress the resend of an open QoS 2 delivery.
@@ -210,7 +211,8 @@ class Clients:
             ended = Ended(self._node, self._context.incarnation, wanted.connection, None, epoch_ms())
             self._events.send(wanted.client_id, ended)
             return
-        self._registry[handle].is_fenced |= wanted.is_lost
+        if wanted.is_lost:
+            self._registry[handle].is_fenced = True
         if wanted.reason_code == ReasonCode.ADMINISTRATIVE_ACTION:
             self.end(handle, ReasonCode.ADMINISTRATIVE_ACTION)
         else:
@@ -415,7 +417,8 @@ class Clients:
                 self._counters.takeovers += 1
             self.end(handle, ReasonCode.SESSION_TAKEN_OVER)
         else:
-            self._counters.takeovers += not connection.core.is_draining
+            if not connection.core.is_draining:
+                self._counters.takeovers += 1
             connection.disconnect_after_backlog(ReasonCode.SESSION_TAKEN_OVER)
         if self._spooling is not None and connection.core.is_draining:
             self._spooling.draining(handle)

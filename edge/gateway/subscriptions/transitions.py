@@ -55,7 +55,9 @@ class Transitions:
             return _at_once
         finish: Callable[[Done], None] = _at_once
         if levels := set(self._affected_levels(connection, before)):
-            history = connection.history = connection.history or SubscriptionHistory(StoredHistory())
+            if connection.history is None:
+                connection.history = SubscriptionHistory(StoredHistory())
+            history = connection.history
             change = history.begin(self._registry.offsets.arrived(), len(self._local.view(connection)))
             finish = partial(self._finish, connection, history, change, len(levels) > 1)
         if connection.history is not None:  # also without a transition, or it could not undo its own changes

@@ -58,7 +58,8 @@ class AclFile:
 
     def __init__(self, text: Lines) -> None:
         """Raises `InvalidError` with the numbers of lines that are malformed or cannot be expressed."""
-        self._user, self._current = "", _Section(1)  # the empty name stands for anonymous clients
+        self._user = ""  # the empty name stands for anonymous clients
+        self._current = _Section(1)
         self._sections: DiskDict[_Section] = DiskDict()
         self._patterns: list[_Entry] = []
         self.warnings: DiskList[str] = DiskList()
@@ -104,7 +105,8 @@ class AclFile:
         match keyword.lower(), rest:
             case "user", [name]:
                 self._sections[self._user] = self._current
-                self._user, self._current = name, self._sections.get(name, _Section(number))
+                self._user = name
+                self._current = self._sections.get(name, _Section(number))
             case "pattern", [text]:
                 self._patterns.append(self._checked_entry(number, text, is_pattern=True))
             case "topic", [text]:

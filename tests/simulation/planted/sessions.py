@@ -72,7 +72,9 @@ FAULTS = {
                 "fencing_producer(self._kafka, node_transactional_id(self._topics, node))",
                 "pass",
             ),
-            Edit("edge.gateway.sessions.clients:Clients.disconnect_wanted", "|= wanted.is_lost", "|= False"),
+            Edit(
+                "edge.gateway.sessions.clients:Clients.disconnect_wanted", "if wanted.is_lost:", "if False:"
+            ),
         ],
         violates={Guarantee.NO_DUPLICATES},
         needs=[

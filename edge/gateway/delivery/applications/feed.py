@@ -256,8 +256,9 @@ class ApplicationFeed:
             if self._sender.send(
                 message, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
             ):
-                self._in_flight[message.offset] = content = message.content_bytes
-                self._in_flight_bytes += content
+                size = message.content_bytes
+                self._in_flight[message.offset] = size
+                self._in_flight_bytes += size
             else:
                 self._drop(message)
                 self._refund(message.offset)

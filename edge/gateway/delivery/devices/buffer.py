@@ -40,7 +40,8 @@ class Buffer:
         self._is_late = has_connack
         self.client_id = client_id
         self.attachment = attachment
-        self._max_bytes = self._full_window = max(min(max_bytes, WINDOW_BYTES), 1)
+        self._full_window = max(min(max_bytes, WINDOW_BYTES), 1)
+        self._max_bytes = self._full_window
         self.ahead = ReadAhead(budget, self._full_window, self._rewind)
         self.unsent = self.ahead.messages
         self._evicted = evicted
@@ -64,7 +65,8 @@ class Buffer:
         self._is_current = False
         self._limits = max_messages, max_bytes
         self._max_messages = max(min(max_messages, WINDOW_MESSAGES), in_flight)
-        self._bytes = self._freed_messages = self._freed_bytes = 0
+        self._bytes = 0
+        self._freed_messages = self._freed_bytes = 0
 
     def attach(self, complete: int, payload_cache: int) -> tuple[Attach, Credit]:
         """The commands that attach it to a new stream; `complete` is from the last page of the previous one."""
@@ -119,7 +121,8 @@ class Buffer:
         for message, _ in delivery.messages:
             advance_offsets(self.backlog.deduplication, message)
             self.last_offset = message.offset
-            self.sizes[message.offset] = size = message.memory_bytes
+            size = message.memory_bytes
+            self.sizes[message.offset] = size
             self._bytes += size
             if self._declined is not None and message.offset in self._declined:
                 self.free(message.offset)

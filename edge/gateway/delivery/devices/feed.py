@@ -73,7 +73,8 @@ class Feed:
             ahead.size -= message.memory_bytes
             if ahead.shared.size:
                 ahead.shared.remove(message.offset)
-            dup = was_sent = message.offset in self._sent_before
+            was_sent = message.offset in self._sent_before
+            dup = was_sent
             is_uncertain = self._is_sent_unknown and message.offset <= backlog.last_offset
             if is_uncertain and self._maybe_sent:
                 self._maybe_sent -= 1

@@ -29,7 +29,11 @@ class Stream:
         self._link = link
         self._partition = partition
         self._loop = asyncio.get_running_loop()
-        self._id = self._next_request = self._next_frame = self._writer = self._characters = 0
+        self._id = 0
+        self._next_request = 0
+        self._next_frame = 0
+        self._writer = 0
+        self._characters = 0
         self._commands: list[Command] = []
         self._fragments: list[bytes] = []
         self._flush_call: asyncio.Handle | None = None
@@ -101,7 +105,9 @@ class Stream:
             "Reattaching %d clients of persisted partition %d: %s", len(self.buffers), self._partition, reason
         )
         self._id += 1
-        self._next_request = self._next_frame = self._characters = 0
+        self._next_request = 0
+        self._next_frame = 0
+        self._characters = 0
         self._commands = []
         self._fragments = []
         for buffer in self.buffers.values():

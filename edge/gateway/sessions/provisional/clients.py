@@ -280,7 +280,9 @@ class SpoolingClients:
             or any(self._registry[earlier].is_will_triggered for earlier in self._registry.queue(client_id))
         )
         handle.is_provisional = True
-        handle.is_persistent = connection.is_persistent = handle.is_persistent or handle.session_present
+        if handle.session_present:
+            handle.is_persistent = True
+        connection.is_persistent = handle.is_persistent
         self._send_connack(handle, None)
 
     def _send_connack(self, handle: SessionHandle, session: Session | None) -> None:

@@ -176,7 +176,8 @@ class LiveOrder[Subscriber]:
                 and not other.is_newer_than(live.partition, live.offset)
             ):
                 return Decision.SKIP
-            must_follow_downlink |= not other.is_newer_than(partition, offset)
+            if not other.is_newer_than(partition, offset):
+                must_follow_downlink = True
         live = self._live.get((filter, topic))
         if live is None and (pin := self._pins.get((filter, topic))) is not None:
             live = pin.evicted

@@ -95,7 +95,9 @@ class RetainedDelivery:
         [MQTT-3.3.1-11]. A shared subscription gets none (section 4.8.2).
         """
         handling = wanted.retain_handling
-        if is_group(wanted.filter) or handling == _NEVER or (handling == _ONLY_IF_NEW and not is_new):
+        if is_group(wanted.filter) or handling == _NEVER:
+            return None
+        if handling == _ONLY_IF_NEW and not is_new:
             return None
         holder = self._holders.setdefault((pending.connection, wanted.filter), Holder(pending.connection))
         lookup = FilterLookup(
