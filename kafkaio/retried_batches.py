@@ -51,7 +51,7 @@ class RetriedBatches[Item]:
 
     async def _run(self) -> None:
         backoff = Backoff()
-        alone = 0  # after an unexpected error, so many items are tried one by one
+        alone = 0  # the number of items that are still to be tried singly, after an unexpected error
         while self._waiting:
             most = self._most
             if alone:

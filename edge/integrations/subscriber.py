@@ -78,8 +78,8 @@ class Subscriber:
                 self._stats.allowed(FILTER, wanted.filter)
 
     def _refused(self, filter: str, reason: str, longest_pause: float) -> None:
-        doubled = 2 * self._pauses[filter] if filter in self._pauses else _FIRST_RETRY
-        pause = min(doubled, longest_pause)
+        unbounded_pause = 2 * self._pauses[filter] if filter in self._pauses else _FIRST_RETRY
+        pause = min(unbounded_pause, longest_pause)
         self._pauses[filter] = pause
         self._retry_at[filter] = asyncio.get_running_loop().time() + pause
         self._stats.refused(FILTER, filter, reason)
