@@ -3,7 +3,7 @@
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psutil
@@ -31,7 +31,8 @@ def job_process(
             [process, *psutil.Process(process.pid).children(recursive=True)] if process.poll() is None else []
         )
         for member in family:
-            member.kill()
+            with suppress(psutil.NoSuchProcess):  # A child may exit as soon as its parent has.
+                member.kill()
         process.wait(30)
         assert process.stdout is not None
         process.stdout.close()
