@@ -12,6 +12,7 @@ import redis
 from pyspark.sql import SparkSession
 
 from sinks.job import Settings, start_query
+from sinks.persisted import folding
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings, read_positions
 from sinks.supervision import Supervisor
@@ -70,6 +71,14 @@ def running_sink(
         supervisor.stop()
         thread.join(TIMEOUT)
     assert not thread.is_alive()
+    close_cached_store(store)
+
+
+def close_cached_store(settings: StoreSettings) -> None:
+    """Folding keeps its store open until the process exits, but the next test uses another."""
+    if folding._opened.cache_info().currsize:
+        folding._opened(settings).close()
+        folding._opened.cache_clear()
 
 
 def store_all(spark: SparkSession, log: Log, store: StoreSettings) -> Supervisor:

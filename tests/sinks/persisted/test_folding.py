@@ -16,12 +16,14 @@ from sluicemq.formats.message_table import PROBE_KEY
 from stores import Store, StoreUnavailableError
 from telemetry.drop_ranking import DropRanking
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
+from tests.sinks.running import close_cached_store
 
 
 @pytest.fixture
 def settings(tmp_path: Path) -> Iterator[StoreSettings]:
-    yield StoreSettings(f"sqlite:///{tmp_path / 'store.db'}")
-    folding._opened.cache_clear()
+    settings = StoreSettings(f"sqlite:///{tmp_path / 'store.db'}")
+    yield settings
+    close_cached_store(settings)
 
 
 @pytest.fixture
