@@ -67,14 +67,20 @@ class Trace:
             if self.id in step["traces"]:
                 yield step
 
-    def end(self) -> None:
-        """Disable the trace and close the consumer.
+    def disable(self) -> None:
+        """Make the trace expire now, on the gateways and in `steps`. Any thread may call it.
 
         Raises:
             KafkaUnavailableError: The write to Kafka failed; the trace then runs until it expires.
         """
-        try:
+        if self._until:
             self._switch(0)
+            self._until = 0.0
+
+    def end(self) -> None:
+        """`disable` the trace, and close the consumer even if that fails."""
+        try:
+            self.disable()
         finally:
             self._records.close()
 

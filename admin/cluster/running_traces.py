@@ -6,11 +6,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from admin.clients.errors import ConflictError, NotFoundError
+from admin.clients.outcomes import recorded
 from admin.errors import KafkaUnavailableError
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
 from admin.traces import Trace
 from contracts.trace_record import MAX_TRACES
-from identity.changes import record_change
 from kafkaio import KafkaException
 
 MAX_MESSAGES = 100
@@ -71,6 +71,11 @@ class _Collector:
         is_running = self.thread.is_alive() and not self.stopping.is_set()
         return TraceReport(self._trace.id, is_running, messages, self._messages.left_out)
 
+    def stop(self) -> None:
+        self._trace.disable()  # in the caller's thread, so that the caller learns of a failure
+        self.stopping.set()
+        self.thread.join()  # only then has a new trace its place
+
     def _run(self) -> None:
         try:
             try:
@@ -122,9 +127,15 @@ class RunningTraces:
         return self._find(trace_id).report()
 
     def stop(self, trace_id: str) -> None:
-        """End a trace early; raises `NotFoundError`."""
-        self._find(trace_id).stopping.set()
-        record_change(f"Stopped the trace {trace_id}")
+        """End a trace early.
+
+        Raises:
+            NotFoundError: This process does not have it.
+            KafkaUnavailableError: The write to Kafka failed, and the trace goes on.
+        """
+        collector = self._find(trace_id)
+        with recorded(f"Stopped the trace {trace_id}"):
+            collector.stop()
 
     def close(self) -> None:
         """End all traces."""

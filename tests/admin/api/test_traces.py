@@ -7,11 +7,15 @@ import threading
 import pytest
 
 from admin.cluster.running_traces import MAX_MESSAGES, RunningTraces
-from contracts.trace_record import MAX_TRACES
+from contracts.trace_record import MAX_TRACES, decode_switch
+from kafkaio import KafkaError, KafkaException
+from tests.admin.api.changing_requests import kafka_writes
 from tests.admin.cli.test_trace import WAY, step
 from tests.stores.servers import eventually
 
 pytestmark = pytest.mark.integration
+
+__all__ = ["kafka_writes"]
 
 
 class FakeTrace:
@@ -29,6 +33,9 @@ class FakeTrace:
                 yield self.pending.get(timeout=0.01)
             except queue.Empty:
                 yield None
+
+    def disable(self):
+        pass
 
     def end(self):
         self.ended.set()
@@ -59,7 +66,7 @@ def test_a_trace_collects_its_newest_messages_until_it_is_stopped(admin, traces)
     }
 
     assert admin.delete(path).status_code == 204
-    assert traces[0].ended.wait(60)
+    assert traces[0].ended.is_set()
     assert admin.get(path).json()["is_running"] is False
 
 
@@ -69,8 +76,25 @@ def test_an_ended_trace_makes_room_for_a_new_one(admin, traces):
 
     assert [start() for _ in range(MAX_TRACES + 1)] == [201] * MAX_TRACES + [409]
     admin.delete(f"/traces/{traces[3].id}")
-    eventually(lambda: start() == 201)
+    assert start() == 201
     assert admin.get(f"/traces/{traces[3].id}").status_code == 404
+
+
+def test_a_trace_has_stopped_only_when_kafka_has_that(admin, services, kafka_writes):
+    def last_audited():
+        return next(iter(services.audit.entries(limit=1))).summary
+
+    admin.post("/traces", json={"client_id": "c"})
+    kafka_writes.side_effect = KafkaException(KafkaError(KafkaError._MSG_TIMED_OUT))
+    assert admin.delete("/traces/t0").status_code == 503
+    assert last_audited() == "Not confirmed: Stopped the trace t0"
+    assert admin.get("/traces/t0").json()["is_running"] is True
+
+    kafka_writes.reset_mock(side_effect=True)
+    assert admin.delete("/traces/t0").status_code == 204
+    assert [decode_switch(*call.args[1:]).until_ms for call in kafka_writes.call_args_list] == [0]
+    assert last_audited() == "Stopped the trace t0"
+    assert admin.get("/traces/t0").json()["is_running"] is False
 
 
 @pytest.mark.parametrize("wanted", [{}, {"filter": "a/#/b"}, {"filter": "a", "seconds": 0}, {"topic": "a"}])
