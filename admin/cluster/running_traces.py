@@ -74,7 +74,7 @@ class _Collector:
     def stop(self) -> None:
         self._trace.disable()  # in the caller's thread, so that the caller learns of a failure
         self.stopping.set()
-        self.thread.join()  # only then has a new trace its place
+        self.thread.join()  # a trace counts towards MAX_TRACES until its thread has ended
 
     def _run(self) -> None:
         try:

@@ -80,7 +80,7 @@ def test_an_ended_trace_makes_room_for_a_new_one(admin, traces):
     assert admin.get(f"/traces/{traces[3].id}").status_code == 404
 
 
-def test_a_trace_has_stopped_only_when_kafka_has_that(admin, services, kafka_writes):
+def test_stopping_a_trace_waits_for_kafka_and_reports_a_failure(admin, services, kafka_writes):
     def last_audited():
         return next(iter(services.audit.entries(limit=1))).summary
 
