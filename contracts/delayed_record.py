@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.system_topics import is_system_topic
 from sluicemq.formats.topics import DELAYED_PREFIX, MAX_DELAY, validate_topic
 
 DUE_AT = "due-at"
@@ -27,7 +28,7 @@ CANCELLED = ("cancelled", b"1")
 
 _CANCEL_PREFIX = b"\0cancel\0"  # no message's key starts with U+0000
 _SEPARATOR = "\0"
-_NOT_DELAYED = ("$SYS/", "$exclusive/", DELAYED_PREFIX)
+_NOT_DELAYED = ("$exclusive/", DELAYED_PREFIX)
 _LATEST_MS = 1 << 53
 
 
@@ -48,7 +49,7 @@ def parse_delayed(topic: str) -> Delayed:
     if not (shown.isascii() and shown.isdigit() and len(shown) <= 10 and int(shown) <= MAX_DELAY):
         raise TopicError(f"topic {topic[:80]!r}: write $delayed/<seconds up to {MAX_DELAY}>/<topic>")
     validate_topic(plain)
-    if plain.startswith(_NOT_DELAYED):
+    if plain.startswith(_NOT_DELAYED) or is_system_topic(plain):
         raise TopicError(f"topic {topic[:80]!r}: a delayed publish cannot target a reserved topic")
     return Delayed(int(shown), plain)
 

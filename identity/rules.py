@@ -1,8 +1,12 @@
 """Authorizes a client's publishes, subscriptions and deliveries against its rules.
 
 Safe on the event loop: there is no I/O, a check takes microseconds, and topics are cached.
+
+Presence and client events carry other clients' user names and addresses, so only a rule that names them allows them.
+A wider subscription, such as `$SYS/#`, is granted, and `Permissions.may_receive` then withholds them.
 """
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from enum import StrEnum
@@ -17,6 +21,7 @@ from identity.patterns import PATTERN_CACHE_SIZE, check_pattern, fill, matches, 
 from identity.rule_mistakes import check_placeholders, rule_warnings, wildcard_hint
 from identity.wildcards import allows
 from sluicemq.formats.errors import TopicError
+from sluicemq.formats.system_topics import is_about_clients, reaches_clients, tenants_system_names
 from sluicemq.formats.topics import (
     DELAYED_PREFIX,
     EXCLUSIVE_PREFIX,
@@ -36,6 +41,7 @@ _CACHED_TOPICS = 16  # topics guaranteed per client; a gateway may have tens of 
 _MAX_CACHED_TOPICS = 1_024  # topics per client, while the shared budget lasts
 _SHARED_CACHE_BUDGET = 65_536  # additional topics across all clients: about 20 MiB
 _MAX_CACHED_LENGTH = 256  # characters
+_NAMES_CLIENTS = re.compile(r"SYS\b.*\bclients\b")  # in a filter or in a pattern, which escapes the $
 
 
 class Action(StrEnum):
@@ -132,7 +138,7 @@ class Permissions:
         self._taken = 0  # entries taken from the shared budget
 
     def __del__(self) -> None:
-        Permissions._budget += self._taken
+        type(self)._budget += self._taken  # at exit, the module's names are gone
 
     def publish(self, topic: str) -> str | None:
         """The rule, as written, that allows publishing to a topic; None if denied.
@@ -167,7 +173,7 @@ class Permissions:
         return self._publish.allowing(plain)
 
     def subscribe(self, filter: str) -> str | None:
-        """The rule, as written, that allows every topic matching a filter; None if denied.
+        """The rule, as written, that allows a filter's topics, except perhaps those about clients; None if denied.
 
         Shared and exclusive prefixes are removed first. See `identity.wildcards` for filters with wildcards.
         The result is `WITHHOLD` if that rule lets the filter deliver some of its topics.
@@ -176,10 +182,12 @@ class Permissions:
             plain = plain_filter(filter)
         except TopicError:
             return None
-        rule = self._subscribe.allowing(plain)
+        # A group's member, or an exclusive subscriber, would take the withheld messages from those who may have them.
+        needs_naming = is_about_clients(plain) if plain == filter else reaches_clients(plain)
+        rule = self._subscribe.allowing(plain, must_name_clients=needs_naming)
         # An exclusive subscription would keep the other topics from everybody else.
         if rule is None and self.withholds and EXCLUSIVE_PREFIX not in filter.removesuffix(plain):
-            return WITHHOLD if self._subscribe.allows_part(plain) else None
+            return WITHHOLD if self._subscribe.allows_part(plain, must_name_clients=needs_naming) else None
         return rule
 
     def accepts(self, filter: str) -> bool:
@@ -197,7 +205,9 @@ class Permissions:
     def may_receive(self, topic: str) -> bool:
         """Whether the subscribe rules allow a message on this topic."""
         if (is_allowed := self._received.get(topic)) is None:
-            is_allowed = self._subscribe.allowing(topic) is not None
+            is_allowed = (
+                self._subscribe.allowing(topic, must_name_clients=is_about_clients(topic)) is not None
+            )
             if len(topic) <= _MAX_CACHED_LENGTH and self._reserve_cache_entry():
                 self._received[topic] = is_allowed
         return is_allowed
@@ -219,6 +229,10 @@ def plain_filter(filter: str) -> str:
         validate_filter(filter)
 
 
+_Allowed = tuple[str, Callable[[str, str], bool], str]
+"""An allow rule as written, the function that matches it, and its text with a client's names."""
+
+
 class _RuleList:
     """The rules for one action, with a client's names substituted."""
 
@@ -231,7 +245,7 @@ class _RuleList:
         client_id: str,
         username: str | None,
     ) -> None:
-        self._allowed: list[tuple[str, Callable[[str, str], bool], str]] = []
+        self._allowed: list[_Allowed] = []
         self._denied: list[str] = []
         for rule in (EVERYTHING,) if rules is None else rules:
             if rule == WITHHOLD:
@@ -247,21 +261,35 @@ class _RuleList:
             else:
                 self._allowed.append((rule, covers if marker else match_pattern, filled))
 
-    def allowing(self, topic: str) -> str | None:
+    def allowing(self, topic: str, *, must_name_clients: bool = False) -> str | None:
         """The rule that allows a topic or filter; None if it is denied."""
-        for denied in self._denied:
-            if overlaps(denied, topic):
-                return None
-        return next((rule for rule, match, filled in self._allowed if match(filled, topic)), None)
+        if self._denied and self._denies_any(topic):
+            return None
+        allowed = self._naming_clients() if must_name_clients else self._allowed
+        return next((rule for rule, match, filled in allowed if match(filled, topic)), None)
 
-    def allows_part(self, filter: str) -> bool:
+    def allows_part(self, filter: str, *, must_name_clients: bool = False) -> bool:
         """Whether a filter that is not allowed as a whole may match an allowed topic. Any RE2 pattern might."""
         if not {"+", "#"} & set(filter) or self._denies_all(filter):
             return False
+        allowed = self._naming_clients() if must_name_clients else self._allowed
         return any(
             match is not covers or (overlaps(filled, filter) and not self._denies_all(filled))
-            for _, match, filled in self._allowed
+            for _, match, filled in allowed
         )
+
+    def _naming_clients(self) -> list[_Allowed]:
+        """Judged as written, so that no client id can make a rule name them."""
+        return [allowed for allowed in self._allowed if _NAMES_CLIENTS.search(allowed[0])]
+
+    def _denies_any(self, filter: str) -> bool:
+        """A rule against `$SYS` topics also holds for the tenants' own."""
+        names = (filter, *tenants_system_names(filter))
+        return any(overlaps(denied, name) for denied in self._denied for name in names)
 
     def _denies_all(self, filter: str) -> bool:
         return any(covers(denied, filter) for denied in self._denied)
+
+
+UNRESTRICTED = Permissions(Rules(), "", None)
+"""Those of every authenticated client without rules: all but presence and client events."""

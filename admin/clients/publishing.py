@@ -23,7 +23,7 @@ from kafkaio.topics import partition_count
 from kafkaio.writing import Writer
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
-from sluicemq.formats.system_topics import SYSTEM_PREFIX
+from sluicemq.formats.system_topics import is_system_topic
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, validate_topic
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
@@ -52,7 +52,7 @@ def due_in(topic: str) -> tuple[str, int]:
         validate_topic(topic)
     except TopicError as error:
         raise RejectedError(str(error)) from None
-    if topic.startswith((SYSTEM_PREFIX, EXCLUSIVE_PREFIX)):
+    if is_system_topic(topic) or topic.startswith(EXCLUSIVE_PREFIX):
         raise RejectedError(f"topic {topic[:80]!r} is reserved: choose a topic that clients may publish to")
     return topic, 0
 

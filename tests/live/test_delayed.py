@@ -6,10 +6,8 @@ import pytest
 
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.properties import Properties
-from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from tests.live.conftest import Connecting
-from tests.live.peers import V3_1_1, V5
 
 pytestmark = pytest.mark.integration
 
@@ -46,11 +44,8 @@ async def test_delayed_messages_arrive_when_due_with_their_properties(
     assert last.properties.user_properties == (("k", "1"), ("k", "2"))
 
 
-@pytest.mark.parametrize(("version", "reason"), [(V5, ReasonCode.TOPIC_NAME_INVALID), (V3_1_1, 0)])
-async def test_invalid_intervals_and_topics(
-    connect: Connecting, gw1: MqttAddress, topic: str, version: ProtocolVersion, reason: int
-) -> None:
-    publisher = await connect(gw1, version)
+async def test_invalid_intervals_and_topics(connect: Connecting, gw1: MqttAddress, topic: str) -> None:
+    publisher = await connect(gw1)
     for wrong in (f"$delayed/4294968/{topic}", f"$delayed/x/{topic}", "$delayed/5/", "$delayed/1/$SYS/x"):
-        assert await publisher.publish(wrong, "x", 1) == reason
-        assert await publisher.publish(wrong, "x", 2) == reason
+        assert await publisher.publish(wrong, "x", 1) == ReasonCode.TOPIC_NAME_INVALID
+        assert await publisher.publish(wrong, "x", 2) == ReasonCode.TOPIC_NAME_INVALID

@@ -100,17 +100,22 @@ async def test_sys_values_are_visible_across_gateways(
     assert not any(message.topic.startswith("$") for message in everything.inbox)  # [MQTT-4.7.2-1], retained
 
 
-@pytest.mark.parametrize(("version", "reason"), [(V5, ReasonCode.NOT_AUTHORIZED), (V3_1_1, 0)])
+@pytest.mark.parametrize("version", [V5, V3_1_1])
 async def test_clients_cannot_publish_to_sys_topics(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, version: ProtocolVersion, reason: int
+    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, version: ProtocolVersion
 ) -> None:
     """The restriction also applies to wills."""
     forged = f"$SYS/forged/{topic}"
     fence = sibling(forged, f"{topic}/fence")
     watcher, forger = await connect(gw2), await connect(gw1, version)
     await watcher.subscribe("$SYS/forged/#", fence, qos=2)
-    for qos in range(3):
-        assert await forger.publish(forged, "x", qos) == (reason if qos else 0)
+    if version is V5:
+        for qos in range(3):
+            assert await forger.publish(forged, "x", qos) == (ReasonCode.NOT_AUTHORIZED if qos else 0)
+    else:
+        with pytest.raises(ConnectionLostError):
+            await forger.publish(forged, "x")
+        forger = await connect(gw1, version)
     with pytest.raises(ConnectionLostError):
         await connect(gw1, version, will=Will(forged, b"will", 1))
     await forger.publish(fence, "fence")

@@ -140,13 +140,14 @@ def test_the_recipes_of_two_customers(shared):
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 async def test_the_same_ids_and_topics_do_not_meet(shared, connect, tenant, version):
     gateway, edge = shared.mqtt
-    names, tenants = (tenant(), tenant()), {}
+    rules = Rules(subscribe=(".*", "(?filter)$SYS/clients/+/state"))
+    names, tenants = (tenant(rules=rules), tenant(rules=rules)), {}
     outside = await connect(gateway)
     await outside.subscribe(*(f"{name}/#" for name in names), qos=1)
     for name, (near, far) in zip(names, ((gateway, edge), (edge, gateway)), strict=True):
         watcher = await connect(near, V5, "watcher", user_name=name, **KEPT)
         await watcher.subscribe("#", "$share/g/$jobs", "$exclusive/$lock", "$SYS/clients/device/state", qos=1)
-        assert await watcher.client.subscribe(Subscription("$SYS/#", 1)) == (0x87,)
+        assert await watcher.client.subscribe(Subscription("$SYS/brokers/#", 1)) == (0x87,)
         device = await connect(far, version, "device", user_name=name, will=Will("will", name.encode(), 1))
         tenants[name] = watcher, device
     for name, (_, device) in tenants.items():

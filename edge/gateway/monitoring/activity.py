@@ -10,6 +10,7 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.context import EdgeContext
+from edge.gateway.subscriptions.authorization import permissions_of
 from edge.mqtt.message import SHOWN_TOPIC_CHARACTERS
 
 
@@ -50,7 +51,8 @@ def _may_receive(connection: Connection, topic: str) -> bool:
     own_topic = topic if connection.mount is None else connection.mount.own_topic(topic)
     if own_topic is None:
         return False
-    return connection.permissions is None or connection.permissions.may_receive(own_topic)
+    permissions = permissions_of(connection)
+    return permissions is None or permissions.may_receive(own_topic)
 
 
 def _oldest(connection: Connection) -> Unacknowledged | None:

@@ -15,7 +15,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.formats.errors import TopicError
-from sluicemq.formats.system_topics import SYSTEM_PREFIX, is_bridge_state
+from sluicemq.formats.system_topics import is_bridge_state, is_system_topic
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX
 from telemetry.counters import Counters
 from telemetry.disk_reserve import DiskReserve
@@ -73,7 +73,7 @@ class Admission:
             self._counters.drop("delayed_refused", connection.client_id)
             self._deny(connection, packet, ReasonCode.TOPIC_NAME_INVALID)
         elif (reason := self._check_reserved(connection, packet.topic)) is not None:
-            self._ingress.reject(connection, packet, reason)
+            self._deny(connection, packet, reason)
         else:
             self._submit(connection, packet)
 
@@ -91,8 +91,8 @@ class Admission:
         if permissions.publish(packet.topic) is not None:
             return True
         self._counters.drop("unauthorized_publishes", connection.client_id)
-        if is_bridge_state(packet.topic, connection.own_id):  # sent by default: no reason to disconnect
-            self._ingress.reject(connection, packet, ReasonCode.NOT_AUTHORIZED)
+        if _is_bridge_notice(packet, connection.own_id):
+            self._ingress.ignore(connection, packet, ReasonCode.NOT_AUTHORIZED)
         else:
             self._deny(connection, packet, ReasonCode.NOT_AUTHORIZED)
         return False
@@ -135,9 +135,17 @@ def will_rejection(will: Publish) -> ReasonCode | None:
     return ReasonCode.TOPIC_NAME_INVALID if will.topic.startswith(DELAYED_PREFIX) else _forbidden(will.topic)
 
 
+def _is_bridge_notice(packet: Publish, client_id: str) -> bool:
+    """Whether a Mosquitto bridge only says that it is connected, or no longer is.
+
+    It does so by default after each CONNECT, so closing the connection for it would lock the bridge out for good.
+    """
+    return packet.payload in (b"0", b"1") and is_bridge_state(packet.topic, client_id)
+
+
 def _forbidden(topic: str) -> ReasonCode | None:
     """Why clients may not publish to a topic; None when they may."""
-    if topic.startswith(SYSTEM_PREFIX):
+    if is_system_topic(topic):
         return ReasonCode.NOT_AUTHORIZED
     if topic.startswith(EXCLUSIVE_PREFIX):  # subscriptions under this prefix are only claims
         return ReasonCode.TOPIC_NAME_INVALID

@@ -82,14 +82,24 @@ class Ingress:
             self._link.publish(message)
 
     def reject(self, connection: Connection, packet: Publish, reason: ReasonCode, why: str = "") -> None:
-        """Discard a publish, and acknowledge it in its turn."""
+        """Discard a publish, and answer it in its turn. In MQTT 3, that closes the connection."""
         self.note_refusal(connection, packet, reason, why)
+        self._answer(connection, packet, reason)
+
+    def ignore(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
+        """As `reject`, for a notice without data: MQTT 3 gets a positive acknowledgement [MQTT-3.3.5-2]."""
+        self.note_refusal(connection, packet, reason)
+        self._answer(
+            connection, packet, reason if connection.core.version is ProtocolVersion.V5 else _SUCCESS
+        )
+
+    def _answer(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
         if packet.packet_id:
             # Without its content, which no budget covers while it waits behind earlier publishes.
             message = PendingPublish(
                 self, connection, Publish("", b"", packet.qos, packet_id=packet.packet_id)
             )
-            message.reason = _expressible(connection, reason)
+            message.reason = reason
             connection.unconfirmed.append(message)
             _acknowledge(connection)
 
@@ -152,11 +162,6 @@ class Ingress:
     def _is_oversize(self, message: PendingPublish) -> bool:
         """User properties are larger as headers than in the packet."""
         return record_bytes(message.topic.encode(), message.payload, message.headers) > self._max_record
-
-
-def _expressible(connection: Connection, reason: ReasonCode) -> ReasonCode:
-    """MQTT 3 gets a positive acknowledgement [MQTT-3.3.5-2]: if disconnected, the client would only send it again."""
-    return reason if connection.core.version is ProtocolVersion.V5 else _SUCCESS
 
 
 def _acknowledge(connection: Connection) -> None:

@@ -18,11 +18,12 @@ from edge.gateway.link.replies import ask
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.matching.move import Move
 from edge.gateway.settings.denied_filters import DeniedFilters
+from edge.gateway.subscriptions.authorization import unauthorized, withhold_client_topics
 from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
+from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler
 from edge.gateway.subscriptions.quota import SubscriptionQuota
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
@@ -132,7 +133,7 @@ class NodeSubscriptions:
             own = [filter for filter, options in held if options and not options.by_administrator]
             self._packets.revoke(connection, unauthorized(connection, own), writes)
 
-        if connection.permissions is None:
+        if connection.permissions is None and connection.core.may_receive is None:
             done()
         else:
             self._for_held_filters(connection, revoke, done)
@@ -143,6 +144,9 @@ class NodeSubscriptions:
         # Comparing it would only add a round trip if it is expected to differ.
         is_rerouted = granted.moved or connection.handle is None or not connection.handle.is_persistent
         stored = {subscription.filter: subscription for subscription in granted.subscriptions}
+        changes = () if granted.history is None else granted.history.changes
+        earlier = (subscription.filter for change in changes for subscription in change.before)
+        withhold_client_topics(connection, chain(stored, earlier))
 
         def restore(filters: Iterable[str], writes: PendingWrites) -> None:
             unchanged = []

@@ -23,6 +23,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import Subscription
 from edge.gateway.publish.rewriting import TOO_LONG
 from edge.gateway.settings.denied_filters import DeniedFilters
+from edge.gateway.subscriptions.authorization import is_of_the_cluster, unauthorized, withhold_client_topics
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.registry import Registry, is_application_share
@@ -35,8 +36,7 @@ from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode, code_name
 from edge.mqtt.states import State
 from sluicemq.formats.mount_points import MountPoint, is_too_long
-from sluicemq.formats.system_topics import CLIENTS, SYSTEM_PREFIX
-from sluicemq.formats.topics import is_exclusive, parse_exclusive, parse_share
+from sluicemq.formats.topics import is_exclusive, parse_exclusive
 from telemetry.counters import Counters
 from telemetry.refusals import PER_CLIENT
 
@@ -162,6 +162,7 @@ class PacketHandler:
             return None
         self._apply_quota(connection, [part for part in parts if not part.request.by_administrator])
         filters = _accepted(parts)
+        withhold_client_topics(connection, filters)
         groups = [filter for filter in filters if is_application_share(connection, filter)]
         claims = [filter for filter in filters if is_exclusive(filter)]
         awaited = {known for part in parts if (known := part.request.floors_known) and not known.is_set()}
@@ -191,7 +192,7 @@ class PacketHandler:
             own_filter = mount.own_filter(filter) or filter
             if is_too_long(filter):
                 denied[filter] = ReasonCode.TOPIC_FILTER_INVALID
-            elif _is_of_the_broker(own_filter):
+            elif is_of_the_cluster(own_filter):
                 denied[filter] = ReasonCode.NOT_AUTHORIZED
             elif listed := self._denied.among([own_filter]):
                 denied.setdefault(filter, listed[own_filter])
@@ -389,24 +390,3 @@ def _has_same_options(held: Subscription, wanted: packets.Subscription, request:
         and held.subscription_id == request.identifier
         and held.by_administrator == request.by_administrator
     )
-
-
-def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:
-    """The filters that a client's rules do not allow, with the reason code for SUBACK."""
-    permissions = connection.permissions
-    if permissions is None:
-        return {}
-    mount = connection.mount
-    denied = {}
-    for filter in filters:
-        own_filter = filter if mount is None else mount.own_filter(filter)
-        if own_filter is None or not permissions.accepts(own_filter):
-            denied[filter] = ReasonCode.NOT_AUTHORIZED
-    return denied
-
-
-def _is_of_the_broker(own_filter: str) -> bool:
-    """Whether a tenant's filter is under `$SYS`, but not for presence. Granting it would hide why nothing arrives."""
-    share = parse_share(own_filter)
-    plain = own_filter if share is None else share.filter
-    return plain.startswith(SYSTEM_PREFIX) and not plain.startswith(CLIENTS)

@@ -20,7 +20,8 @@ MAIN_FEATURES = (
 CONTRACT = "tests/simulation/kafka/test_contract.py"
 OUTSIDE_TENANTS = (
     "tests/live/failures",  # The seeds have tenants under faults.
-    # A tenant cannot read $SYS, and the prefix would make the longest topic too long.
+    "tests/live/clusters/test_who_receives.py",  # It has its own logins.
+    # A tenant cannot read the cluster's $SYS, and the prefix would make the longest topic too long.
     "tests/live/test_broker_topics.py",
     "tests/live/test_system_topics.py",
     "tests/live/test_large_messages.py::test_maximum_length_topics_are_delivered",

@@ -19,13 +19,9 @@ from tests.edge.gateway.publish.harness import Setting
 from tests.live.peers import eventually
 
 
-@pytest.mark.parametrize(
-    ("version", "reason"), [(ProtocolVersion.V5, ReasonCode.NOT_AUTHORIZED), (ProtocolVersion.V3_1_1, 0)]
-)
 @pytest.mark.parametrize("qos", [1, 2])
-async def test_system_topics_are_not_for_clients(version: ProtocolVersion, reason: int, qos: int) -> None:
+async def test_system_topics_are_not_for_clients(qos: int) -> None:
     setting = Setting()
-    setting.connection.version = version
     setting.publish(1, qos)
     setting.publish(2, qos, topic="$SYS/brokers")
     setting.publish(0, 0, topic="$SYS/brokers")
@@ -34,7 +30,7 @@ async def test_system_topics_are_not_for_clients(version: ProtocolVersion, reaso
     setting.release()
     setting.kafka.acknowledge(0)
     setting.kafka.acknowledge(1)
-    assert setting.connection.confirmed == [(1, 0), (2, reason), (3, 0)]
+    assert setting.connection.confirmed == [(1, 0), (2, ReasonCode.NOT_AUTHORIZED), (3, 0)]
     assert len(setting.kafka.appended) == 2
     assert setting.counters.forbidden_publishes == 2
     assert setting.ingress.held_bytes == 0
@@ -224,11 +220,13 @@ async def test_a_bridge_publishes_only_its_own_state_and_stays_connected_if_it_m
     setting.connection.version = ProtocolVersion.V3_1_1
     own = f"$SYS/broker/connection/{setting.connection.client_id}/state"
     setting.publish(1, topic=own)
-    setting.publish(2, topic="$SYS/broker/connection/other/state")
     setting.connection.permissions = PERMISSIONS
-    setting.publish(3, topic=own)
-    assert [held.packet_id for held in setting.waiting] == [1]
+    setting.publish(2, payload=b"1", topic=own)
     assert setting.connection.ended_for is None
+    setting.connection.permissions = None
+    setting.publish(3, payload=b"1", topic="$SYS/broker/connection/other/state")
+    assert [held.packet_id for held in setting.waiting] == [1]
+    assert setting.connection.ended_for == ReasonCode.NOT_AUTHORIZED
 
 
 async def test_an_idle_gateway_accepts_a_qos_0_publish_larger_than_the_clients_budget():

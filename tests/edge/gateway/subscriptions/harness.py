@@ -31,6 +31,7 @@ async def idle():
 
 class FakeClient:
     history = last_sent = held_messages = mount = move = max_subscriptions = tracer = None
+    credentials = ""
 
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"
@@ -39,7 +40,9 @@ class FakeClient:
         self.handle = SimpleNamespace(
             id=self.id, client_id="c", client_type="DEVICE", is_persistent=is_persistent, sent=()
         )
-        self.core = SimpleNamespace(state=State.CONNECTED, limits=ServerLimits(), in_flight=0)
+        self.core = SimpleNamespace(
+            state=State.CONNECTED, limits=ServerLimits(), in_flight=0, may_receive=None
+        )
         self.core.confirm_subscribe = self.core.confirm_unsubscribe = lambda _, codes: self.answers.append(
             codes
         )

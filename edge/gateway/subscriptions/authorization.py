@@ -1,0 +1,73 @@
+"""Which filters a client may hold, and when its deliveries need a check.
+
+A client without rules has no `permissions`, so that its messages cost no check. If it was authenticated, it still may
+not read presence and client events. Its filters decide: only one that reaches those topics, such as `$SYS/#`, starts
+the checks. Without authentication there are no rules that could name them, and every client may read everything.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING
+
+from edge.gateway.connections.connection import Connection
+from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.system_topics import BRIDGES, PRESENCE, SYSTEM_PREFIX, reaches_clients
+from sluicemq.formats.topics import overlaps, parse_exclusive, parse_share
+
+if TYPE_CHECKING:
+    from identity.rules import Permissions
+
+
+def permissions_of(connection: Connection) -> Permissions | None:
+    """What a client may receive; None without authentication."""
+    if connection.permissions is not None or not connection.credentials:
+        return connection.permissions
+    from identity.rules import UNRESTRICTED  # a node without authentication never loads that package
+
+    return UNRESTRICTED
+
+
+def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:
+    """The filters that a client's rules do not allow, with the reason code for SUBACK."""
+    permissions = permissions_of(connection)
+    if permissions is None:
+        return {}
+    if connection.permissions is None:
+        filters = [filter for filter in filters if _may_reach_clients(filter)]
+    mount = connection.mount
+    denied = {}
+    for filter in filters:
+        own_filter = filter if mount is None else mount.own_filter(filter)
+        if own_filter is None or not permissions.accepts(own_filter):
+            denied[filter] = ReasonCode.NOT_AUTHORIZED
+    return denied
+
+
+def withhold_client_topics(connection: Connection, filters: Iterable[str]) -> None:
+    """Check a client's deliveries from now on, if one of these filters may bring presence or client events."""
+    permissions = permissions_of(connection)
+    if permissions is None or connection.core.may_receive is not None:
+        return
+    if any(map(_may_reach_clients, filters)):
+        connection.core.may_receive = permissions.may_receive
+
+
+def is_of_the_cluster(own_filter: str) -> bool:
+    """Whether a tenant's filter is under `$SYS`, but for none of its own topics.
+
+    Granting it would hide why nothing arrives.
+    """
+    plain = _plain(own_filter)
+    return plain.startswith(SYSTEM_PREFIX) and not overlaps(plain, PRESENCE) and not overlaps(plain, BRIDGES)
+
+
+def _may_reach_clients(filter: str) -> bool:
+    return filter.startswith("$") and reaches_clients(_plain(filter))
+
+
+def _plain(filter: str) -> str:
+    share = parse_share(filter)
+    if share is not None:
+        return share.filter
+    return parse_exclusive(filter) or filter
