@@ -14,6 +14,7 @@ import msgspec
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
 from contracts.kafka_topics import validate_node
+from contracts.login import Login
 from contracts.typed_json import IN_HEADERS, as_fields
 from contracts.will_record import Will
 from sluicemq.formats.errors import ContractError, RecordError
@@ -24,8 +25,11 @@ NEVER = 0xFFFF_FFFF
 """The expiry of a session that ends only by a clean start."""
 DEVICE, APPLICATION = "DEVICE", "APPLICATION"
 """The client types."""
-DISCONNECT, CLEAR, CHANGE = "disconnect", "clear", "change"
-"""Command actions: close the connection; delete the session and close its connection; change subscriptions."""
+DISCONNECT, CLEAR, CHANGE, HAND_OVER = "disconnect", "clear", "change", "hand_over"
+"""Command actions: close the connection; delete the session and close its connection; change subscriptions; let
+another login have the session."""
+NOT_AUTHORIZED = 0x87
+"""Reason code for a CONNECT whose session belongs to another login."""
 SESSION_TAKEN_OVER = 0x8E
 """Reason code for a connection that a newer one replaces."""
 ADMINISTRATIVE_ACTION = 0x98
@@ -53,7 +57,7 @@ class Subscription:
     came through an earlier session's route and are not delivered.
     """
     by_administrator: bool = False
-    """Whether an administrator created it, which exempts it from the client's authorization rules."""
+    """Whether an administrator created it, which exempts it from quotas and denied filters."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,11 +156,30 @@ class ConnectRequested:
     """Whether it has an integration's client id, but is no integration that resumes its session."""
     may_repeat: bool = False
     """Whether its node understands `Rejected.wants_repeat`. It is set only in the first request of a connection."""
+    subject: str = ""
+    """With `credentials`, its `Login`."""
+
+    @property
+    def login(self) -> Login:
+        """Who the client has proved to be."""
+        return Login(self.credentials, self.subject)
 
     @property
     def received_at_ms(self) -> int:
         """When the node received the CONNECT; never after `at_ms`, whatever an edge claims."""
         return min(self.connected_at_ms, self.at_ms) if self.connected_at_ms > 0 else self.at_ms
+
+
+@dataclass(frozen=True, slots=True)
+class LoginCheckRequested:
+    """Asks whether a login may have the session, before a node closes another login's connection for it."""
+
+    node: str
+    connection: str
+    """An id for the answer."""
+    login: Login
+    address: str = ""
+    """The client's host; empty if unknown."""
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
@@ -284,11 +307,15 @@ class CommandGiven:
     command: str
     """A globally unique command id."""
     action: str
-    """`DISCONNECT`, `CLEAR`, or `CHANGE`."""
+    """`DISCONNECT`, `CLEAR`, `CHANGE` or `HAND_OVER`."""
     subscriptions: tuple[Subscription, ...] = ()
     """For `CHANGE`: subscriptions to add or replace. Their floors apply only to an offline session."""
     filters: tuple[str, ...] = ()
     """For `CHANGE`: filters to unsubscribe from."""
+    holder: str = ""
+    """For `HAND_OVER`: the `credentials` of the session that is meant. One with others stays as it is."""
+    successor: str = ""
+    """For `HAND_OVER`: as in `SessionRecord`."""
 
     def __post_init__(self) -> None:
         if not self.subscriptions and not self.filters and self.action == CHANGE:
@@ -329,8 +356,6 @@ class Granted:
     history: StoredHistory | None = None
     left_groups_below_qos_2: bool = False
     """Whether it is or was a member of share groups, and has never left one at QoS 2 or lowered that."""
-    is_taken_over: bool = False
-    """Whether the previous connection of the resumed session had other credentials."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -341,6 +366,14 @@ class Rejected:
     reason_code: int
     wants_repeat: bool = False
     """Whether the node should ask again instead, unless the client has given this connection up."""
+
+
+@dataclass(frozen=True, slots=True)
+class LoginChecked:
+    """Answer to `LoginCheckRequested`."""
+
+    connection: str
+    is_allowed: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -368,6 +401,7 @@ class DisconnectWanted:
 
 SessionEvent = (
     ConnectRequested
+    | LoginCheckRequested
     | ConnectionEnded
     | WillBegun
     | Subscribed
@@ -381,10 +415,11 @@ SessionEvent = (
     | QueuedLate
     | CommandGiven
 )
-SessionAnswer = Granted | Rejected | ChangeWanted
+SessionAnswer = Granted | Rejected | LoginChecked | ChangeWanted
 
 _NAMES: dict[type, str] = {
     ConnectRequested: "connect",
+    LoginCheckRequested: "check_login",
     ConnectionEnded: "ended",
     WillBegun: "will_begun",
     Subscribed: "subscribed",
@@ -399,6 +434,7 @@ _NAMES: dict[type, str] = {
     CommandGiven: "command",
     Granted: "granted",
     Rejected: "refused",
+    LoginChecked: "login_checked",
     ChangeWanted: "change",
 }
 

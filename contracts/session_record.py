@@ -21,6 +21,7 @@ import msgspec
 
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
+from contracts.login import Login, RefusedLogin
 from contracts.presence_record import PresenceChange
 from contracts.session_event import (
     NEVER,
@@ -177,6 +178,22 @@ class SessionRecord:
     history: StoredHistory | None = None
     will: Will | None = field(default=None, metadata=IN_HEADERS)
     """That of its connection, if it has no record of its own."""
+    subject: str = ""
+    """With `credentials`, the `Login` to which it belongs."""
+    successor: str = ""
+    """The logins to which an operator has handed it over (`Login.is_among`). The first of them to connect gets it."""
+    refused: RefusedLogin | None = None
+    """The latest CONNECT of another login."""
+
+    @property
+    def login(self) -> Login:
+        """That of its current or last connection."""
+        return Login(self.credentials, self.subject)
+
+    def has_expired(self, now_ms: int) -> bool:
+        """Whether its time is up, although its owner may not have ended it yet."""
+        expires_at_ms = self.expires_at_ms
+        return expires_at_ms is not None and expires_at_ms <= now_ms
 
     @property
     def expires_at_ms(self) -> int | None:

@@ -193,8 +193,6 @@ class GatewayState:
     most_dropped: tuple[ClientDrops, ...] = ()
     record_format: int = 1
     """The newest that it knows (`contracts.record_format`)."""
-    taken_over: tuple[str, ...] = ()
-    """The latest clients in its partitions whose sessions other credentials have taken over, shortened."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -58,6 +58,8 @@ class Success:
     """Its tenant; empty for a client that sees the whole cluster."""
     client_id_prefix: str = ""
     """With which a client id that it has chosen must begin."""
+    subject: str = ""
+    """The verified name that tells it from other clients with the same `who`. Their sessions are kept apart."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from identity.waiting import ProviderWatch
 
 _log = logging.getLogger(__name__)
 
-OPEN = Success(ClientType.DEVICE, NO_RULES, "open")
+OPEN = Success(ClientType.DEVICE, NO_RULES, "")
 """The result for every client when no provider is enabled."""
 
 

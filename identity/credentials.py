@@ -48,8 +48,8 @@ class Described:
     client_id_prefix: str = ""
     """These two are as in `Success`."""
 
-    def answer(self, provider: str, username: str | None) -> Success | Failure:
-        """The result for a client that has proved these credentials; `username` is as in `Success`."""
+    def answer(self, provider: str, username: str | None, subject: str = "") -> Success | Failure:
+        """The result for a client that has proved these credentials; `username` and `subject` are as in `Success`."""
         if not self.is_enabled:
             return Failure(f"the credentials {self.name!r} are disabled")
         who = f"{provider}:{self.name}"
@@ -60,6 +60,7 @@ class Described:
             self.id,
             username,
             limits=self.limits,
+            subject=subject,
             mount_point=self.mount_point,
             client_id_prefix=self.client_id_prefix,
         )

@@ -1,11 +1,9 @@
 """A node's counters. The field names are public: they appear in `$SYS` topics, status records and history."""
 
-from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Literal
 
-from contracts.client_drops import MAX_LISTED
 from telemetry.drop_ranking import DropRanking
 from telemetry.refusals import Refusals
 
@@ -24,7 +22,6 @@ DROPPED = (
     "dropped_expired",
     "dropped_denied",
     "dropped_unsubscribed",
-    "dropped_taken_over",
     "dropped_disconnected",
     "dropped_session_ended",
     "dropped_retention",
@@ -141,10 +138,8 @@ class Counters:
     """Deliveries of a topic that the client's rules withhold."""
     dropped_unsubscribed: int = 0
     """Messages in a persistent session's log whose subscription has ended."""
-    dropped_taken_over: int = 0
-    """The same after other credentials have taken the session over, whose rules may not allow the subscription."""
-    takeovers_by_others: int = 0
-    """Sessions that were taken over with other credentials. Their owners count them."""
+    sessions_refused: int = 0
+    """CONNECTs whose client id has a persistent session of another login."""
     dropped_disconnected: int = 0
     """Deliveries that were still unsent when a connection ended, and that no session keeps."""
     dropped_session_ended: int = 0
@@ -171,10 +166,6 @@ class Counters:
     """Whose messages were dropped."""
     refusals: Refusals = field(default_factory=Refusals, compare=False, repr=False)
     """Whose filters and publishes were refused."""
-    taken_over: deque[str] = field(
-        default_factory=lambda: deque(maxlen=MAX_LISTED), compare=False, repr=False
-    )
-    """The latest client ids of `takeovers_by_others`, shortened."""
 
     def drop(self, counter: str, name: str, count: int = 1) -> None:
         """Count messages of a client or a share group in one of `DROPPED`."""

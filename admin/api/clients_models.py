@@ -11,6 +11,7 @@ from admin.cluster.drops import describe_drop
 from admin.formatting import mqtt_version
 from contracts.client_activity import ClientActivity, Refusal, Traffic
 from contracts.client_drops import ClientDrops
+from contracts.login import RefusedLogin
 from contracts.session_event import NEVER, Subscription
 from contracts.session_record import CONNECTED, SessionRecord, StoredWill
 from contracts.subscription_record import SubscriptionRecord
@@ -145,6 +146,35 @@ class WillModel(BaseModel):
     """When the will is published unless the client reconnects; null while connected."""
 
 
+class RefusedLoginModel(BaseModel):
+    """Another login that has tried to connect with a persistent session's client id."""
+
+    credentials: str | None
+    """Null if it had not authenticated."""
+    subject: str | None
+    address: str | None
+    at_ms: int
+
+
+class HandoverModel(BaseModel):
+    """Logins are credentials such as `basic:sensors`, all those of a provider such as `jwt`, or `any`."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    holder: str | None = Field(None, min_length=1)
+    """Select the sessions of these logins."""
+    client_id: str | None = Field(None, min_length=1)
+    """Select only this client's session."""
+    successor: str | None = Field(min_length=1)
+    """Who may have them. Null withdraws a handover that is still open."""
+
+
+class HandedOver(BaseModel):
+    """The result of a handover."""
+
+    sessions: int
+
+
 Messages = Annotated[DeviceMessagesModel | ApplicationMessagesModel, Field(discriminator="kind")]
 
 
@@ -155,6 +185,12 @@ class ClientDetailsModel(_Session):
     messages: Messages | None
     """Null unless the session is persistent."""
     will: WillModel | None
+    subject: str | None
+    """The verified name that tells this client from others with its credentials, such as a common name."""
+    successor: str | None
+    """The logins to which the session has been handed over, until one of them connects."""
+    refused: RefusedLoginModel | None
+    """The latest CONNECT that was refused because the session belongs to another login."""
     explanation: str
     """A human-readable summary."""
 
@@ -175,6 +211,9 @@ class ClientDetailsModel(_Session):
                 "subscriptions": [SubscriptionModel.of(subscription) for subscription in subscriptions],
                 "messages": waiting,
                 "will": None if will is None else _will(will),
+                "subject": session.subject or None,
+                "successor": session.successor or None,
+                "refused": None if session.refused is None else _refused(session.refused),
                 "explanation": explain(session, len(subscriptions), messages, will, epoch_ms()),
             }
         )
@@ -211,6 +250,15 @@ def _drops(component: str, drops: ClientDrops) -> DropsModel:
     description = describe_drop(component, drops.reason)
     return DropsModel(
         reason=drops.reason, description=description, count=drops.count, last_at_ms=drops.last_at_ms
+    )
+
+
+def _refused(refused: RefusedLogin) -> RefusedLoginModel:
+    return RefusedLoginModel(
+        credentials=refused.login.credentials or None,
+        subject=refused.login.subject or None,
+        address=refused.address or None,
+        at_ms=refused.at_ms,
     )
 
 

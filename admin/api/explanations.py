@@ -1,6 +1,7 @@
 """A human-readable summary of a session."""
 
 from admin.clients.queued import ApplicationMessages, DeviceMessages
+from admin.diagnosis.logins import login_notes
 from admin.formatting import ago, counted, duration, timestamp
 from contracts.session_event import NEVER
 from contracts.session_record import CONNECTED, LINGERING, SessionRecord, StoredWill
@@ -25,6 +26,7 @@ def explain(
         )
     if session.warning:
         sentences.append(f"Note: {session.warning}.")
+    sentences += login_notes(session, now_ms)
     return " ".join(filter(None, sentences))
 
 

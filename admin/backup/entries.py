@@ -43,6 +43,8 @@ class Session(_Entry):
     """Whether a share group's message may have been sent at QoS 2 although its subscription now has less."""
     history: StoredHistory | None = None
     """The subscription changes that its messages may predate (history.py)."""
+    subject: str = ""
+    successor: str = ""
 
 
 class DelayedWill(msgspec.Struct, gc=False):

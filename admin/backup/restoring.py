@@ -401,6 +401,8 @@ def _session_record(
         address=session.address,
         keep_alive=session.keep_alive,
         credentials=session.credentials,
+        subject=session.subject,
+        successor=session.successor,
         packet_ids=tuple(number for pair in packet_ids.items() for number in pair),
         has_left_group=has_left_group,
         has_lowered_qos=session.has_lowered_qos,

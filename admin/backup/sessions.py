@@ -18,6 +18,7 @@ from contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
     InboundExchange,
+    LoginCheckRequested,
     QueuedLate,
     SessionEvent,
     Subscription,
@@ -94,6 +95,8 @@ class StoredSession:
             retention,
             record.has_lowered_qos,
             without_offsets(record.history),
+            record.subject,
+            record.successor,
         )
 
     @property
@@ -127,8 +130,8 @@ def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession | Returning
     for partition in logs.ends(logs.topics.sessions):
         sessions = _Partition(logs, partition, now_ms)
         for client_id, event in _events(logs, partition, applied):
-            # Nobody was told that the first two took effect, and `queued_late` finds the third.
-            if not isinstance(event, ConnectRequested | CommandGiven | QueuedLate):
+            # Nobody was told that the first three took effect, and `queued_late` finds the last.
+            if not isinstance(event, ConnectRequested | LoginCheckRequested | CommandGiven | QueuedLate):
                 sessions.apply(client_id, event)
         yield from sessions.take_all()
 

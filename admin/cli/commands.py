@@ -45,6 +45,7 @@ _BY_TASK = {
         "credentials": "credentials:app",
         "tenants": "tenants:app",
         "acl": "acl:app",
+        "sessions": "sessions:app",
         "blocked": "blocked:app",
         "unauthorized": "unauthorized:app",
         "users": "users:app",

@@ -14,6 +14,7 @@ from admin.clients.errors import (
     RejectedError,
 )
 from admin.clients.follower import KafkaFollower
+from admin.clients.handover import Handover, hand_over
 from admin.clients.outcomes import recorded
 from admin.clients.payloads import PayloadReader, Payloads
 from admin.clients.publishing import MessagePublisher, Publisher
@@ -37,6 +38,7 @@ from sluicemq.kafka.timeouts import round_trip
 from stores.port import Store
 
 _REJECTIONS = {
+    0x87: "the client's access rules do not allow it",
     0x83: "an APPLICATION's shared subscription requires a topic from `sluicemq share create` and a connected client",
     0x8F: "an exclusive filter requires a connected client, gateways with SLUICEMQ_EXCLUSIVE_SUBSCRIPTIONS, and "
     "no share prefix",
@@ -100,6 +102,10 @@ class AdministeredClients:
             return session is None or session.connection != before
 
         self._await(is_gone, f"the session of client {client_id!r} has not ended yet")
+
+    def hand_over(self, wanted: Handover) -> int:
+        """Let other logins have sessions, with the result and the errors of `handover.hand_over`."""
+        return hand_over(wanted, self.view, self.commands, self.limit(TIMEOUT_SECONDS, ROUND_TRIPS))
 
     def subscribe(self, client_id: str, wanted: Subscription) -> SubscriptionRecord:
         """Add or update a subscription and return its record from the log.

@@ -2,8 +2,8 @@
 
 import threading
 import uuid
-from collections.abc import Sequence
-from contextlib import closing, suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Protocol
 
@@ -12,7 +12,7 @@ from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from contracts import command_answer, session_event
 from contracts.command_answer import CommandAnswer
 from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import CommandGiven, Subscription
+from contracts.session_event import HAND_OVER, CommandGiven, Subscription
 from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
@@ -38,6 +38,9 @@ class CommandSender(Protocol):
         filters: Sequence[str] = (),
     ) -> CommandAnswer:
         """Send a command for a client's session and block until it is answered."""
+
+    def hand_over(self, holders: Mapping[str, str], successor: str) -> None:
+        """Write a `HAND_OVER` for each client id and its session's credentials, without awaiting the answers."""
 
     def newest_publishes(self) -> tuple[int, ...]:
         """Return the last offset of each partition of `tbmq.msg.all`: a new subscription's floors."""
@@ -67,23 +70,32 @@ class Commands:
             ClusterTimeoutError: The command was written but not answered in time; it may still take effect.
         """
         given = CommandGiven(uuid.uuid4().hex, action, tuple(subscriptions), tuple(filters))
-        request = Record(self._topics.session_requests, client_id.encode(), session_event.encode(given))
+        request = self._request(client_id, given)
         seconds = partial(round_trip(self._kafka).limit, TIMEOUT_SECONDS, ROUND_TRIPS)
         answers = ask(
             self._kafka, self._writer, request, self._topics.command_answers, given.command, seconds
         )
-        try:
-            self._ensure_topic()
-            with closing(answers):
-                for answer in answers:
-                    with suppress(RecordError):  # malformed, or from a newer version
-                        return command_answer.decode(answer.key(), answer.value())
-        except (KafkaException, KafkaNotReadyError) as error:
-            raise NotReadyError(f"cannot send the command through Kafka at {self._kafka}: {error}") from error
+        with self._sending(), closing(answers):
+            for answer in answers:
+                with suppress(RecordError):  # malformed, or from a newer version
+                    return command_answer.decode(answer.key(), answer.value())
         raise ClusterTimeoutError(
             f"no gateway has answered within {seconds():.0f} s, and the command may still take effect: "
             "check that a coordinator or combined gateway is running, and that the client's node reaches Kafka"
         )
+
+    def hand_over(self, holders: Mapping[str, str], successor: str) -> None:
+        """Write a `HAND_OVER` for each client id and its session's credentials, without awaiting the answers.
+
+        Raises:
+            NotReadyError: Kafka is unavailable.
+        """
+        requests = [
+            self._request(client_id, CommandGiven(uuid.uuid4().hex, HAND_OVER, (), (), holder, successor))
+            for client_id, holder in holders.items()
+        ]
+        with self._sending():
+            self._writer.write_all(requests)
 
     def newest_publishes(self) -> tuple[int, ...]:
         """Return the last offset of each partition of `tbmq.msg.all`.
@@ -97,6 +109,17 @@ class Commands:
         except KafkaException as error:
             raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
         return tuple(ends[partition] - 1 for partition in sorted(ends))
+
+    def _request(self, client_id: str, given: CommandGiven) -> Record:
+        return Record(self._topics.session_requests, client_id.encode(), session_event.encode(given))
+
+    @contextmanager
+    def _sending(self) -> Iterator[None]:
+        try:
+            self._ensure_topic()
+            yield
+        except (KafkaException, KafkaNotReadyError) as error:
+            raise NotReadyError(f"cannot send the command through Kafka at {self._kafka}: {error}") from error
 
     def _ensure_topic(self) -> None:
         with self._lock:

@@ -11,6 +11,7 @@ from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import session_record, will_record
 from contracts.application_progress import Progress, offsets_of
+from contracts.login import Login, RefusedLogin
 from contracts.session_record import (
     CONNECTED,
     Part,
@@ -43,6 +44,9 @@ class _Row(msgspec.Struct, gc=False):
     clean_start: bool = False
     is_cleared: bool = False
     credentials: str = ""
+    subject: str = ""
+    successor: str = ""
+    refused: RefusedLogin | None = None
     will: Will | None = None
     """From the record's headers, as `_summary` leaves it."""
 
@@ -148,6 +152,15 @@ class SessionsView:
         if session.will is not None:
             return StoredWill(session.connection, session.will)
         return self._wills.get(client_id, {}).get(session.connection)
+
+    def holders(self, selection: str, client_id: str | None = None) -> dict[str, str]:
+        """By client id, the credentials of the persistent sessions of some logins (`Login.is_among`)."""
+        names = self._sessions if client_id is None else self._sessions.keys() & {client_id}
+        return {
+            name: row.credentials
+            for name in names
+            if (row := self._sessions[name]).is_persistent and Login(row.credentials).is_among(selection)
+        }
 
     def find(
         self, query: ClientQuery, offset: int, limit: int

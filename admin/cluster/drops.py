@@ -29,7 +29,6 @@ _LABELS = {
 }
 """By kind of component and reason."""
 _OF_OFFSETS = ("retention", "dropped_retention", "deleted_unread")
-_OF_ENDED_SESSIONS = ("session_ended", "dropped_session_ended")
 
 
 def amount(reason: str, count: int) -> str:
@@ -70,15 +69,6 @@ def most_dropped_of(
     view: StateView, is_wanted: Callable[[str], bool] = lambda _name: True
 ) -> list[MostDropped]:
     """The highest counts first, summed over the nodes that a client has used."""
-    taken_over = {client_id for node, _ in view.gateways() for client_id in node.taken_over}
-
-    def describe(component: str, name: str, reason: str) -> str:
-        # Whoever counts what a clean start discards does not know who has asked for it.
-        is_taken_over = name in taken_over and reason in _OF_ENDED_SESSIONS
-        return describe_drop(component, reason) + (
-            ", taken over by other credentials" if is_taken_over else ""
-        )
-
     reported = [("node", node.most_dropped) for node, _ in view.gateways()]
     reported += [("sink", sink.most_dropped) for sink, _ in view.sinks()]
     parts: dict[tuple[str, str, str], list[ClientDrops]] = defaultdict(list)
@@ -90,7 +80,7 @@ def most_dropped_of(
             "group" if is_group(name) else "client",
             name,
             reason,
-            describe(component, name, reason),
+            describe_drop(component, reason),
             sum(entry.count for entry in same),
             max(entry.last_at_ms for entry in same),
         )

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from admin.diagnosis.logins import login_notes, login_refusal
 from admin.diagnosis.near_misses import nearest_miss
 from admin.formatting import ago, counted, first_few
 from contracts.client_activity import SUBSCRIBE, ClientActivity, Traffic
@@ -56,8 +57,9 @@ class Explanation:
     outcome: Outcome
     """`later`: it waits in a queue; `maybe`: another member of a share group can get it instead."""
     cause: str
-    """`subscribed`, `no_session`, `hook`, `denied`, `refused`, `case`, `slash`, `space`, `dollar`, `level`,
-    `not_subscribed`, `no_local`, `other_member`, `offline_qos_0`, `offline`, `full_queue`, `full_window` or `slow`."""
+    """`subscribed`, `no_session`, `other_login`, `hook`, `denied`, `refused`, `case`, `slash`, `space`, `dollar`,
+    `level`, `not_subscribed`, `no_local`, `other_member`, `offline_qos_0`, `offline`, `full_queue`, `full_window` or
+    `slow`."""
     sentence: str
     notes: list[str]
     """What else matters, and what could not be checked."""
@@ -76,6 +78,8 @@ def explain(question: Question, facts: Facts) -> Explanation:
     if topic != question.topic:
         notes.insert(0, f"A transformation changes the topic to {topic!r}.")
     verdict = _judge(question, topic, facts)
+    if facts.session is not None and verdict.cause != "other_login":
+        notes += login_notes(facts.session, facts.now_ms)
     sentence = f"{verdict.outcome.capitalize()}: {verdict.reason}."
     return Explanation(question.client_id, question.topic, verdict.outcome, verdict.cause, sentence, notes)
 
@@ -88,6 +92,8 @@ def routed_topic(question: Question, trial: TrialResult | None) -> str:
 def _judge(question: Question, topic: str, facts: Facts) -> _Verdict:
     if facts.session is None:
         return _no_session(question, facts)
+    if locked_out := _locked_out(facts.session, facts.now_ms):
+        return locked_out
     if dropped := _dropped_by_hook(question, facts.trial):
         return dropped
     # An exclusive claim delivers nothing; its holder also has the plain filter.
@@ -117,6 +123,14 @@ def _no_session(question: Question, facts: Facts) -> _Verdict:
         return _Verdict("no", "no_session", f"{reason}, but one has {facts.similar_id!r}")
     advice = "its CONNECT is rejected or never arrives, or its session has ended. A trace of the client shows which"
     return _Verdict("no", "no_session", f"{reason}: {advice}")
+
+
+def _locked_out(session: SessionRecord, now_ms: int) -> _Verdict | None:
+    """Whoever has used the client id last is probably the device in question. Otherwise a refusal is only a note."""
+    if session.state == CONNECTED or session.refused is None or session.refused.at_ms < session.ended_at_ms:
+        return None
+    refusal = login_refusal(session, now_ms)
+    return None if refusal is None else _Verdict("no", "other_login", refusal)
 
 
 def _dropped_by_hook(question: Question, trial: TrialResult | None) -> _Verdict | None:

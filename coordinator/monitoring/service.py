@@ -65,7 +65,6 @@ class MonitoringService:
                 "sessions": sessions,
                 "settings": lambda: settings,
                 "store_id": store_id,
-                "taken_over": lambda: tuple(counters.taken_over.copy()),
             },
         )
         self.indicators |= round_trip_indicators(counters, lambda: context.round_trip.seconds)

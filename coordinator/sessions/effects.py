@@ -129,15 +129,6 @@ class RemoveTopic:
     client_id: str
 
 
-@dataclass(frozen=True, slots=True)
-class NoteTakeover:
-    """For the log and the status: a client has connected with other credentials than its session had."""
-
-    client_id: str
-    earlier_credentials: str
-    credentials: str
-
-
 Effect = (
     Store
     | StoreRemoval
@@ -151,7 +142,6 @@ Effect = (
     | Subscribe
     | Clear
     | RemoveTopic
-    | NoteTakeover
 )
 
 

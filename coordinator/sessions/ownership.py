@@ -31,9 +31,10 @@ from typing import Any
 
 from contracts import presence_record
 from contracts.application_progress import Progress, updated
-from contracts.command_answer import DONE, NO_SESSION, NOT_CONNECTED
+from contracts.command_answer import DONE, MOVED, NO_SESSION, NOT_CONNECTED
 from contracts.deadlines import push_deadline
 from contracts.integration_session import marking_filter
+from contracts.login import RefusedLogin
 from contracts.presence_record import (
     CLEAN_START,
     DELETED,
@@ -52,6 +53,8 @@ from contracts.session_event import (
     CHANGE,
     CLEAR,
     DISCONNECT,
+    HAND_OVER,
+    NOT_AUTHORIZED,
     SESSION_TAKEN_OVER,
     ApplicationProgress,
     ChangeWanted,
@@ -65,6 +68,8 @@ from contracts.session_event import (
     ExchangesChanged,
     Granted,
     InboundExchange,
+    LoginChecked,
+    LoginCheckRequested,
     QueuedLate,
     Rejected,
     SessionEvent,
@@ -101,7 +106,6 @@ from coordinator.sessions.effects import (
     Clear,
     Disconnect,
     Effect,
-    NoteTakeover,
     PublishPresence,
     PublishWill,
     Store,
@@ -109,6 +113,7 @@ from coordinator.sessions.effects import (
     Unsubscribe,
 )
 from coordinator.sessions.late_events import is_superseded, may_be_abandoned, restored
+from coordinator.sessions.logins import excludes
 from coordinator.sessions.presence import Presence
 from coordinator.sessions.quotas import Quotas, is_counted_application
 from coordinator.sessions.records import SessionRecords
@@ -294,6 +299,10 @@ class Ownership:
 
     def _connect(self, client_id: str, event: ConnectRequested, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
+        if session is not None and excludes(session, event.login, now_ms):
+            yield self._note_refusal(client_id, event, now_ms)
+            yield rejection(client_id, event, NOT_AUTHORIZED)
+            return
         if session is not None and is_superseded(event, session, now_ms):
             yield rejection(client_id, event, SESSION_TAKEN_OVER)
             return
@@ -324,6 +333,19 @@ class Ownership:
         if session.node == event.node and session.boot != event.boot:
             # A node id has one incarnation at a time, so the holder has ended.
             yield from self._release_lost(client_id, now_ms)
+
+    def _check_login(self, client_id: str, event: LoginCheckRequested, now_ms: int) -> Iterator[Effect]:
+        session = self._sessions.get(client_id)
+        is_allowed = session is None or not excludes(session, event.login, now_ms)
+        if not is_allowed:
+            yield self._note_refusal(client_id, event, now_ms)
+        yield Answer(event.node, client_id, LoginChecked(event.connection, is_allowed))
+
+    def _note_refusal(
+        self, client_id: str, event: ConnectRequested | LoginCheckRequested, now_ms: int
+    ) -> Store:
+        refused = RefusedLogin(event.login, event.address, now_ms)
+        return self._store(client_id, replace(self._sessions[client_id], refused=refused))
 
     def _ended(self, client_id: str, event: ConnectionEnded, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
@@ -422,6 +444,11 @@ class Ownership:
         session = self._sessions.get(client_id)
         if session is None:
             yield reply(event, NO_SESSION)
+        elif event.action == HAND_OVER and session.credentials != event.holder:
+            yield reply(event, MOVED)
+        elif event.action == HAND_OVER:
+            yield self._store(client_id, replace(session, successor=event.successor))
+            yield reply(event, DONE)
         elif event.action == CHANGE and session.state == CONNECTED:
             wanted = ChangeWanted(
                 client_id, session.connection, event.command, event.subscriptions, event.filters
@@ -592,14 +619,14 @@ class Ownership:
         self, client_id: str, connect: ConnectRequested, now_ms: int, carried_will: Will | None = None
     ) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
-        is_taken_over = False
+        successor = ""
+        refused = None
+        if session is not None and session.login.admits(connect.login):
+            # A handover stays open while the old login returns, even if that starts a new session.
+            successor = session.successor
+            refused = session.refused
         if session is not None:
-            expires_at_ms = session.expires_at_ms
-            has_expired = expires_at_ms is not None and expires_at_ms <= now_ms
-            if session.credentials not in ("", connect.credentials) and not has_expired:
-                is_taken_over = True
-                yield NoteTakeover(client_id, session.credentials, connect.credentials)
-            if (reason := _reason_to_end(session, connect, has_expired=has_expired)) is not None:
+            if (reason := _reason_to_end(session, connect, now_ms)) is not None:
                 yield from self._end(client_id, _known_sent(session), reason, now_ms)  # [MQTT-3.1.2-4]
                 session = None
             else:
@@ -627,6 +654,9 @@ class Ownership:
             has_lowered_qos=session is not None and session.has_lowered_qos,
             history=None if session is None else session.history,
             will=carried_will,
+            subject=connect.subject,
+            successor=successor,
+            refused=refused,
         )
         yield self._store(client_id, granted)
         reason = NEW_SESSION if session is None else RESUMED
@@ -635,9 +665,7 @@ class Ownership:
             yield from self.removals.cancel(client_id)
         if not self.returns.waits_for_clearing(client_id):
             moved = session is not None and session.node != connect.node
-            yield self._answer(
-                client_id, session_present=session is not None, moved=moved, is_taken_over=is_taken_over
-            )
+            yield self._answer(client_id, session_present=session is not None, moved=moved)
 
     def _answer_withheld(self, client_id: str) -> Iterator[Effect]:
         """An ended session's queue is cleared, so the next session's connection can be accepted.
@@ -648,9 +676,7 @@ class Ownership:
         if self._sessions[client_id].state == CONNECTED:
             yield self._answer(client_id, session_present=has_subscriptions, moved=has_subscriptions)
 
-    def _answer(
-        self, client_id: str, *, session_present: bool, moved: bool, is_taken_over: bool = False
-    ) -> Answer:
+    def _answer(self, client_id: str, *, session_present: bool, moved: bool) -> Answer:
         session = self._sessions[client_id]
         answer = Granted(
             client_id,
@@ -667,7 +693,6 @@ class Ownership:
             may_decline=session.is_persistent,
             history=session.history,
             left_groups_below_qos_2=self.returns.may_have_messages(client_id) and not session.has_lowered_qos,
-            is_taken_over=is_taken_over and session_present,
         )
         return Answer(session.node, client_id, answer)
 
@@ -765,9 +790,9 @@ def _known_sent(session: SessionRecord) -> tuple[int, ...] | None:
     return None if session.is_sent_unknown else session.sent
 
 
-def _reason_to_end(session: SessionRecord, connect: ConnectRequested, *, has_expired: bool) -> str | None:
+def _reason_to_end(session: SessionRecord, connect: ConnectRequested, now_ms: int) -> str | None:
     """None if the CONNECT resumes the session."""
-    if has_expired:
+    if session.has_expired(now_ms):
         return EXPIRED
     if connect.clean_start:
         return CLEAN_START
@@ -791,6 +816,7 @@ def rejection(client_id: str, connect: ConnectRequested, reason: int) -> Answer:
 
 _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = {
     ConnectRequested: Ownership._connect,
+    LoginCheckRequested: Ownership._check_login,
     ConnectionEnded: Ownership._ended,
     WillBegun: lambda *_: iter(()),  # only from a gateway before 0.2.0
     Subscribed: Ownership._subscribed,

@@ -13,7 +13,6 @@ from contracts import (
     session_event,
     session_record,
 )
-from contracts.client_drops import shortened
 from contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
 from contracts.persisted_record import EventKind
 from contracts.session_event import APPLICATION, Granted, SessionAnswer
@@ -26,7 +25,6 @@ from coordinator.sessions.effects import (
     Clear,
     Disconnect,
     Effect,
-    NoteTakeover,
     PublishPresence,
     PublishWill,
     Reply,
@@ -44,11 +42,9 @@ from kafkaio import KafkaError, KafkaException, Producer, TopicPartition
 from kafkaio.clients import new_producer
 from kafkaio.groups.role import GroupBatch
 from kafkaio.transactions import Transaction
-from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
-_LOG_SECONDS = 1.0  # new credentials for a fleet take over all its sessions
 _ACKED = 10_000  # offsets in one record
 
 Decided = list[tuple[OwnedPartition, list[Effect]]]
@@ -77,7 +73,6 @@ class Transactions:
         self._plain = PlainEffects(kafka, topics, context.partitions[topics.subscriptions])
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
-        self._takeover_log = LogThrottle(_LOG_SECONDS)
 
     def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> float:
         """Write the effects that were decided at `decided_at` (by `time.monotonic`).
@@ -123,9 +118,6 @@ class Transactions:
 
         batch.commit([self._offset(owned) for owned, _ in decided], write)
         self._count(returns)
-        for effect in effects:
-            if type(effect) is NoteTakeover:
-                self._note(effect)
         for topic, key, value in responses:
             if topic.name in unavailable:
                 self._defer(topic.name, key, value)
@@ -137,21 +129,6 @@ class Transactions:
         if self._deferred is not None:
             self._deferred.purge(blocking=False)
             self._deferred = None
-
-    def _note(self, takeover: NoteTakeover) -> None:
-        counters = self._context.counters
-        counters.takeovers_by_others += 1
-        counters.taken_over.append(shortened(takeover.client_id))
-        if self._takeover_log.allows(time.monotonic()):
-            log.warning(
-                "The session of client %r, which had the credentials %r, was taken over by %r (%d such sessions so"
-                " far). If these are different devices, give their credentials a mount point or a client id prefix",
-                takeover.client_id[:200],
-                takeover.earlier_credentials,
-                takeover.credentials,
-                counters.takeovers_by_others,
-                extra={"client": takeover.client_id},
-            )
 
     def _count(self, returns: list[Return]) -> None:
         for returned in returns:

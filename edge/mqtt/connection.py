@@ -348,6 +348,9 @@ class Connection(Wire):
 
     def _send_queued(self, delivery: Delivery) -> None:
         message = delivery.message
+        if self.may_receive and self.withholds(message.topic):  # its rules have changed while this waited
+            self._events.append(DeliveryDropped(message, DeliveryOutcome.DROPPED_DENIED))
+            return
         remaining = message.remaining(self._now)
         if remaining == 0:
             self._events.append(DeliveryDropped(message, DeliveryOutcome.DROPPED_EXPIRED))  # [MQTT-3.3.2-5]

@@ -73,7 +73,8 @@ class X509Provider:
             )
         if self._client_id_is_name and attempt.client_id != names.own:
             return Failure(f"the client id must equal the certificate's common name {names.own!r}")
-        return credentials.answer(self.name, names.own or "")  # the CONNECT user name is unverified
+        common_name = names.own or ""  # the CONNECT user name is unverified
+        return credentials.answer(self.name, common_name, subject=common_name)
 
     async def _current(self) -> _CredentialsIndex:
         known = self._known

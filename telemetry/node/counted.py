@@ -124,7 +124,9 @@ COUNTED = (
         },
         "reason",
     ),
-    Counted("sessions_taken_over", "Sessions taken over with other credentials.", "takeovers_by_others"),
+    Counted(
+        "sessions_refused", "CONNECTs refused because the session is another login's.", "sessions_refused"
+    ),
     Counted("deliveries", "Messages sent to clients, or queued for them.", "deliveries"),
     Counted(
         "deliveries_dropped",
@@ -136,7 +138,6 @@ COUNTED = (
             "expired": "dropped_expired",
             "denied": "dropped_denied",
             "unsubscribed": "dropped_unsubscribed",
-            "taken_over": "dropped_taken_over",
             "disconnected": "dropped_disconnected",
             "session_ended": "dropped_session_ended",
             "retention": "dropped_retention",

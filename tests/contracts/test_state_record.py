@@ -55,7 +55,7 @@ def test_golden_bytes() -> None:
         b'"unauthenticated_listeners":[],'
         b'"role":"combined","coordinator":null,"peak_connections":0,"spool":null,"kafka_round_trip_ms":null,'
         b'"settings":null,"store_id":null,"sessions":null,"drain_rate":null,"quotas":[],"admission":null,'
-        b'"most_dropped":[],"record_format":1,"taken_over":[]}'
+        b'"most_dropped":[],"record_format":1}'
     )
     key, value = state_record.encode(ROUTER)
     assert key == b"router"

@@ -52,9 +52,10 @@ def test_identity_commands_have_a_database(page):
 @pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
 @pytest.mark.timeout(600)
 def test_the_authentication_page_secures_the_broker(tmp_path):
-    """Runs every command but the MQTT clients. `config show` stands in for `up`, and loads the same files."""
+    """Runs every command that needs no cluster. `config show` stands in for `up`, and loads the same files."""
+    needs_cluster = "mosquitto_", "sluicemq sessions"  # tests/live/test_tenants.py runs the latter
     script = "\n".join(
-        line for line in shell_lines(ROOT / "docs/authentication.md") if not line.startswith("mosquitto_")
+        line for line in shell_lines(ROOT / "docs/authentication.md") if not line.startswith(needs_cluster)
     )
     script = re.sub(
         r"sluicemq credentials add(-scram)? ", r"echo a-long-password | \g<0>--password-stdin ", script

@@ -36,7 +36,7 @@ class Scripted:
 async def test_without_providers_every_client_is_an_unrestricted_device() -> None:
     chain = Chain()
     assert chain.is_open
-    assert await chain.authenticate(ATTEMPT) == Success(ClientType.DEVICE, Rules(), "open")
+    assert await chain.authenticate(ATTEMPT) == Success(ClientType.DEVICE, Rules(), "")
     assert chain.new_conversation("SCRAM-SHA-256", ATTEMPT) is None
 
 

@@ -11,6 +11,7 @@ import time
 from contextlib import closing
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import product
 from pathlib import Path
 
 import httpx
@@ -27,7 +28,7 @@ from identity.answers import Rules
 from identity.credentials import BasicCredentials
 from identity.database import open_database
 from identity.stored_credentials import StoredCredentials
-from tests.live.peers import V3_1_1, V5, eventually, within
+from tests.live.peers import V3_1_1, V5, within
 from tests.recipes import block_with
 from tests.stacks import disposable_stack
 from tools.browser import TIMEOUT_MS, wait_ready
@@ -214,30 +215,36 @@ async def test_a_session_stays_with_its_old_mount_point(shared, connect, tenant,
     assert stored.get(name).mount_point == name
 
 
-@pytest.mark.parametrize("clean_start", [False, True])
-async def test_drops_name_a_takeover_by_other_credentials(shared, connect, tenant, client_id, clean_start):
-    first, second = (tenant(mount_point="", rules=Rules(None, (f"(?filter){own}/#",))) for own in "ab")
-    device = await connect(shared.mqtt[0], V5, client_id, user_name=first, **KEPT)
-    await device.subscribe(f"a/{client_id}", qos=1)
-    await device.client.disconnect()
-    backend = await connect(shared.mqtt[0], V5, f"{client_id}-backend", **KEPT)
-    await backend.subscribe(f"a/{client_id}", qos=1)
-    await backend.publish(f"a/{client_id}", "open")
-    await backend.take()
-    await connect(shared.mqtt[1], V5, client_id, user_name=second, **KEPT | {"clean_start": clean_start})
-    await asyncio.to_thread(shared.wait_ready, "admin", 240)
-
-    def is_named():
-        overview = httpx.get(
-            f"{shared.administration.url}/api/v1/overview", headers=signed_on("support"), timeout=60
-        )
-        drops = [drops for drops in overview.json().get("most_dropped", ()) if drops["name"] == client_id]
-        return any("taken over by other credentials" in drop["description"] for drop in drops)
-
-    await eventually(is_named, "status names the takeover", 120)
-    assert f"had the credentials 'basic:{first}', was taken over by 'basic:{second}'" in "".join(
-        log.read_text() for log in shared.data.rglob("gw1*.log")
+async def test_a_session_stays_with_its_login_until_it_is_handed_over(shared, connect, tenant, client_id):
+    name = tenant()
+    old, new = (
+        tenant(mount_point=name, rules=Rules(None, (f"(?filter){filter}",)))
+        for filter in ("door/#", "door/state")
     )
+    in_cluster = f"$tenant:{name}:{client_id}"
+    backend = await connect(shared.mqtt[0], V5, "backend", user_name=name)
+    device = await connect(shared.mqtt[1], V5, client_id, user_name=old, **KEPT)
+    await device.subscribe("door/code", qos=1)
+    await device.subscribe("door/state", qos=1)
+    for node, clean_start in product(shared.mqtt, (False, True)):
+        with pytest.raises(ConnectionLostError, match="0x87"):
+            await connect(node, V5, client_id, user_name=new, **KEPT | {"clean_start": clean_start})
+    await backend.publish("door/state", "shut")
+    assert await device.payloads() == ["shut"]
+    await device.client.ping()
+    device.client.ignore()
+    await backend.publish("door/code", "4711")
+    await backend.publish("door/state", "open")
+
+    said = await asyncio.to_thread(run, shared, f"sluicemq explain '{in_cluster}' {name}/door/state")
+    assert f"belongs to the login 'basic:{old}', so a CONNECT by the login 'basic:{new}'" in said
+    recipe = block_with("authentication.md", "sessions hand-over").replace("kafka:9092", shared.kafka)
+    script = recipe.replace("basic:fleet-2026", f"basic:{old}").replace("basic:fleet-2027", f"basic:{new}")
+    assert "Handed 1 session over" in await asyncio.to_thread(run, shared, f"{script}\nsluicemq audit list")
+    heir = await connect(shared.mqtt[1], V5, client_id, user_name=new, **KEPT)
+    assert await heir.payloads_until("open") == ["open"]
+    with pytest.raises(ConnectionLostError, match="0x87"):
+        await connect(shared.mqtt[0], V5, client_id, user_name=old, **KEPT)
 
 
 async def test_births_are_retained_as_sparkplug_prescribes(shared, connect, tenant):
@@ -290,4 +297,10 @@ def test_a_signed_on_user_limits_a_tenant_in_the_console(shared, tenant, browser
         expect(page.get_by_role("row").filter(has_text=f"limits of the tenant {name}")).to_contain_text(
             "sso:ann@"
         )
+        page.goto(f"{console}/client?id=$tenant:{name}:sensor-1")
+        wait_ready(page)
+        page.get_by_role("button", name="Hand over").click()
+        page.get_by_role("dialog").get_by_label("New login").fill("jwt")
+        page.get_by_role("dialog").get_by_role("button", name="Hand over").click()
+        expect(page.get_by_text("The session is handed over to 'jwt', which")).to_be_visible()
     assert httpx.get(f"{console}/", headers={"X-Forwarded-Email": "ann@example.com"}).is_redirect

@@ -7,17 +7,25 @@ from bench.chaos.history import History
 from bench.chaos.verdict import Guarantee, Verdict, judge
 from bench.chaos.workload import Workload
 from edge.gateway.access import access
-from identity.answers import NO_RULES, ClientType, Success
+from identity.answers import NO_RULES, ClientType, Rules, Success
 from identity.chain import Chain
+from identity.filter_rules import FILTER
 from sluicemq.formats.mount_points import MountPoint
+from sluicemq.formats.system_topics import PRESENCE
 
 TENANTS = ("acme", "customers/globex")
 AUTHENTICATING = {"providers": ("jwt",)}
 """The setting that makes a node use `mount_clients`. The provider that it names is never built."""
 
 
-def mount_clients(mount_point_of, application_clients):
-    """Have nodes accept every client, under the mount point that a function gives for its CONNECT."""
+def without_rules(attempt):
+    """Presence needs a rule that names it."""
+    is_watcher = attempt.client_id.endswith("presence") or attempt.client_id.startswith("watcher-")
+    return "fleet", Rules(subscribe=(".*", f"{FILTER}{PRESENCE}")) if is_watcher else NO_RULES
+
+
+def mount_clients(mount_point_of, application_clients, login_of=without_rules):
+    """Have nodes accept every client, with the mount point, login and rules that functions give for its CONNECT."""
 
     class Provider:
         name = "mounting"
@@ -25,9 +33,8 @@ def mount_clients(mount_point_of, application_clients):
         async def authenticate(self, attempt):
             is_application = application_clients and re.fullmatch(application_clients, attempt.client_id)
             client_type = ClientType.APPLICATION if is_application else ClientType.DEVICE
-            return Success(
-                client_type, NO_RULES, self.name, credentials_id=1, mount_point=mount_point_of(attempt)
-            )
+            who, rules = login_of(attempt)
+            return Success(client_type, rules, who, credentials_id=1, mount_point=mount_point_of(attempt))
 
         async def close(self):
             pass
@@ -36,7 +43,7 @@ def mount_clients(mount_point_of, application_clients):
 
 
 def in_password(attempt):
-    return (attempt.password or b"").decode()
+    return (attempt.password or b"").decode().partition(" ")[0]
 
 
 class TenantTimeline:

@@ -1,4 +1,4 @@
-"""List, inspect and disconnect clients, and clear their sessions."""
+"""List, inspect and disconnect clients, and clear or hand over their sessions."""
 
 from http import HTTPStatus
 from typing import Annotated, Literal
@@ -6,13 +6,15 @@ from typing import Annotated, Literal
 from fastapi import APIRouter, Query
 
 from admin.api.caller import Clients, Operator, Viewer
-from admin.api.clients_models import ActivityModel, ClientDetailsModel, ClientModel
+from admin.api.clients_models import ActivityModel, ClientDetailsModel, ClientModel, HandedOver, HandoverModel
 from admin.api.dependencies import NeedsCluster
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
-from admin.clients.errors import NotFoundError
+from admin.clients.errors import NotFoundError, RejectedError
+from admin.clients.handover import Handover
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.sessions import ClientQuery
 from admin.diagnosis.inquiry import queue_drops
+from contracts.login import ANY_LOGIN
 from contracts.session_event import APPLICATION
 
 router = APIRouter(tags=["clients"])
@@ -84,6 +86,15 @@ def show_activity(_: Viewer, clients: Clients, cluster: NeedsCluster, client_id:
 def disconnect_client(_: Operator, clients: Clients, client_id: ClientId) -> None:
     """Disconnect a client, with reason code 0x98 in MQTT 5. A persistent session is kept."""
     clients.disconnect(client_id)
+
+
+@router.post("/sessions/hand-over")
+def hand_sessions_over(_: Operator, clients: Clients, given: HandoverModel) -> HandedOver:
+    """Let other credentials resume persistent sessions. The present ones work until the new ones connect."""
+    if given.holder is None and given.client_id is None:
+        raise RejectedError("give 'holder', 'client_id' or both, to say which sessions are meant")
+    wanted = Handover(given.successor or "", given.holder or ANY_LOGIN, given.client_id)
+    return HandedOver(sessions=clients.hand_over(wanted))
 
 
 @router.delete("/client", status_code=HTTPStatus.NO_CONTENT)

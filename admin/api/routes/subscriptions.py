@@ -83,7 +83,7 @@ def put_subscription(
 ) -> SubscriptionModel:
     """Add or update a subscription for a connected or offline client.
 
-    The client's authorization rules are not applied.
+    The client's access rules apply. An offline client's are checked when it returns.
     """
     return SubscriptionModel.of(clients.subscribe(client_id, given.subscription()))
 

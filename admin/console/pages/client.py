@@ -7,7 +7,7 @@ from nicegui import ui
 
 from admin.console.listing import Cell
 from admin.console.pages.blocked import block_dialog
-from admin.console.pages.client_actions import clear_session, disconnect
+from admin.console.pages.client_actions import clear_session, disconnect, hand_over
 from admin.console.pages.client_activity import show_activity
 from admin.console.pages.client_subscriptions import ClientSubscriptions
 from admin.console.pages.clients import STATES
@@ -62,6 +62,8 @@ def _show_actions(view: View, found: dict[str, Any], refresh: Any) -> None:
         ui.button("Disconnect", on_click=lambda: disconnect(view, client_id, refresh)).props(
             "outline no-caps"
         )
+    if found["is_persistent"] and found["credentials"]:
+        ui.button("Hand over", on_click=lambda: hand_over(view, client_id, refresh)).props("outline no-caps")
     ui.button("Block", on_click=block).props("outline no-caps")
     ui.button("Clear session", on_click=lambda: clear_session(view, client_id, gone)).props("outline no-caps")
 
@@ -93,6 +95,7 @@ def _connection(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("Address", found["address"] or ""),
         ("User name", found["user_name"] or ""),
         ("Credentials", _credentials(found["credentials"])),
+        ("Verified name", found["subject"] or ""),
         ("Protocol", f"MQTT {found['protocol_name']}"),
         ("Keep alive", duration(found["keep_alive"]) if found["keep_alive"] else "off"),
         ("Connected", timestamp(found["connected_at_ms"])),

@@ -3,12 +3,15 @@
 import asyncio
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from edge.gateway.access.credential_limits import CredentialLimits
+from edge.gateway.access.deliveries import may_receive
 from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from identity.rules import UNRESTRICTED
 
 _LONGEST_WAIT = 3_600.0  # seconds between checks of the wall clock, which may be adjusted
 
@@ -39,11 +42,10 @@ class Admitted:
         self._identities[connection] = identity
         self._forget_timer(connection)
         permissions = connection.permissions = identity.permissions
-        # Once begun, the checks go on: wide subscriptions, and their messages, outlast the rule that admitted them.
-        if permissions is not None and (permissions.withholds or connection.core.may_receive is not None):
-            connection.core.may_receive = permissions.may_receive
-        else:
-            connection.core.may_receive = None
+        if permissions is not None and identity.rules.subscribe is not None:
+            connection.core.may_receive = partial(may_receive, connection, permissions)
+        elif connection.core.may_receive is not None:  # it may hold a filter that reaches client events
+            connection.core.may_receive = UNRESTRICTED.may_receive
         if identity.expires_at is not None:
             self._expire(connection, identity.expires_at)
 
@@ -53,18 +55,19 @@ class Admitted:
         permissions = connection.permissions
         mount = connection.mount
         will = connection.will
-        if permissions is None:
-            return
-        if will is not None:
+        if permissions is not None and will is not None:
             own_topic = will.topic if mount is None else mount.own_topic(will.topic)
             if own_topic is None or permissions.publish(own_topic) is None:
                 connection.will = None
         self._drop_denied(connection)
 
     def remove(self, connection: Connection) -> None:
-        """Forget a connection."""
+        """Forget a connection that has ended."""
         if (identity := self._identities.pop(connection, None)) is not None:
             self.limits.release(connection, identity)
+        connection.core.may_receive = (
+            None  # It refers to the closed connection, which would keep that in memory.
+        )
         self._forget_timer(connection)
 
     def end(self, connection: Connection, reason: ReasonCode) -> None:

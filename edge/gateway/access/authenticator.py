@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from functools import partial
 
+from contracts.login import Login
 from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.enhanced_authentication import EnhancedAuthentication
@@ -212,7 +213,7 @@ class Authenticator:
         if event.packet.properties.authentication_method is not None:
             identity.conversed = attempt
         connection.client_type = ClientType(success.client_type).value
-        connection.credentials = success.who
+        connection.login = Login(success.who, success.subject)
         self._entry.admitted.add(connection, identity)
         if connection.core.state is State.CLOSED:
             return  # its credentials have already expired

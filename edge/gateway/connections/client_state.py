@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any, Protocol
 
+from contracts.login import NO_LOGIN
 from contracts.will_record import Will
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
@@ -46,8 +47,8 @@ class ClientState:
         "client_rate",
         "client_type",
         "connect_sent_at",
-        "credentials",
         "feed",
+        "filters",
         "handle",
         "has_published",
         "headers",
@@ -61,6 +62,7 @@ class ClientState:
         "is_will_triggered",
         "keep_alive",
         "last_sent",
+        "login",
         "max_subscriptions",
         "mount",
         "move",
@@ -99,10 +101,12 @@ class ClientState:
         """From its CONNECT, in seconds."""
         self.client_type: str | None = None
         """DEVICE or APPLICATION, from its credentials; None without authentication."""
-        self.credentials = ""
-        """The provider and name that authenticated it; empty without authentication."""
+        self.login = NO_LOGIN
+        """Who it has proved to be."""
         self.permissions: Permissions | None = None
         """What it may publish and subscribe to; None: everything."""
+        self.filters: Collection[str] = ()
+        """Those that the node holds for it."""
         self.incoming: tuple[RateLimit, ...] = ()
         """The limits on its publishes."""
         self.own_rate: RateLimit | None = None

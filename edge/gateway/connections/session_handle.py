@@ -91,7 +91,6 @@ class SessionHandle:
     """As in `ConnectionEnded`."""
     end_reason: str = ABANDONED
     """Why it ended, for presence. The default stays if it was never accepted."""
-    is_taken_over: bool = False
     left_groups_below_qos_2: bool = False
     packet_ids: tuple[int, ...] = ()
     """As in its grant."""

@@ -242,12 +242,6 @@ class Sender:
             count_dropped(self._counters, outcome, self.client_id)
         return False
 
-    def _count_unsubscribed(self) -> None:
-        """After a takeover by other credentials, it is their rules that have ended the subscription."""
-        handle = self.connection.handle
-        is_taken_over = handle is not None and handle.is_taken_over
-        self._counters.drop("dropped_taken_over" if is_taken_over else "dropped_unsubscribed", self.client_id)
-
     def _try_to_send(
         self, message: Message, dup: bool, was_sent: bool, is_uncertain: bool
     ) -> DeliveryOutcome | None:
@@ -258,7 +252,7 @@ class Sender:
             # No other member of the group will get it.
             matching = {message.filter: self._left_group}
         if not matching and not was_sent:
-            self._count_unsubscribed()
+            self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
         now = self._loop.time()
         is_broadcast = message.is_listed and not self.sends_positions
@@ -269,7 +263,7 @@ class Sender:
         found = _merged(matching, message, is_own)
         if found is None and not was_sent:
             if matching and not is_own:  # it has subscribed again
-                self._count_unsubscribed()
+                self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
         subscription, identifiers = found or (_UNSUBSCRIBED, ())
         qos = min(record.qos, subscription.qos) or (record.qos if was_sent else 0)

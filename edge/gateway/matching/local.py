@@ -41,7 +41,7 @@ class Subscription:
     """The highest known offset of each partition of `tbmq.msg.all` when the client subscribed. Messages up to there
     predate the subscription."""
     by_administrator: bool = False
-    """Whether an administrator created it, which exempts it from authorization rules."""
+    """Whether an administrator created it, which exempts it from quotas and denied filters."""
     retain_handling: int = field(default=0, compare=False)
     """As in its records. It has no effect after the SUBSCRIBE, so another value is no change to delivery."""
 

@@ -10,7 +10,6 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.context import EdgeContext
-from edge.gateway.subscriptions.authorization import permissions_of
 from edge.mqtt.message import SHOWN_TOPIC_CHARACTERS
 
 
@@ -43,16 +42,8 @@ def _traffic(connection: Connection, topic: str | None) -> Traffic:
         queued=core.queued,
         oldest=_oldest(connection),
         is_slow=connection.is_slow,
-        is_topic_allowed=topic is None or _may_receive(connection, topic),
+        is_topic_allowed=topic is None or not core.withholds(topic),
     )
-
-
-def _may_receive(connection: Connection, topic: str) -> bool:
-    own_topic = topic if connection.mount is None else connection.mount.own_topic(topic)
-    if own_topic is None:
-        return False
-    permissions = permissions_of(connection)
-    return permissions is None or permissions.may_receive(own_topic)
 
 
 def _oldest(connection: Connection) -> Unacknowledged | None:

@@ -5,7 +5,7 @@ import logging
 from collections import deque
 
 from contracts import client_activity, drain_record, session_event
-from contracts.session_event import Granted, Rejected
+from contracts.session_event import Granted, LoginChecked, Rejected
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.context import EdgeContext
 from edge.gateway.monitoring.activity import report_activity
@@ -85,5 +85,7 @@ class Answers:
             self._clients.granted(answer)
         elif isinstance(answer, Rejected):
             self._clients.rejected(answer)
+        elif isinstance(answer, LoginChecked):
+            self._clients.login_checked(answer)
         else:
             self._changes.apply(answer)

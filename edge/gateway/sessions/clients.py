@@ -13,6 +13,7 @@ from typing import Protocol
 
 from contracts.integration_session import CLIENT_ID_PREFIX, CONNACK_PROPERTY
 from contracts.link.port import Done
+from contracts.login import Login
 from contracts.presence_record import NODE_LOST
 from contracts.session_event import ConnectionEnded as Ended
 from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Rejected, StoredHistory
@@ -28,6 +29,7 @@ from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.monitoring.client_details import reason_name
 from edge.gateway.sessions.awaited_ends import AwaitedEnds
 from edge.gateway.sessions.connect_policy import ConnectPolicy
+from edge.gateway.sessions.login_checks import OF_ANOTHER_LOGIN, LoginChecks
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties
@@ -78,6 +80,13 @@ class Spooling(Protocol):
     def is_congested(self) -> bool:
         """Whether to turn a CONNECT away."""
 
+    @property
+    def is_online(self) -> bool:
+        """Whether session owners can be asked."""
+
+    def keeps_for_another(self, client_id: str, login: Login) -> bool:
+        """Whether the edge knows this client id's persistent session as that of another login."""
+
     def may_request(self, client_id: str) -> bool:
         """Whether a client's next connection may ask its owner now."""
 
@@ -116,6 +125,8 @@ class Clients:
         self.awaited_ends = AwaitedEnds()
         self._awaits_every_end = context.config.presence and not context.link.is_remote
         self._policy = ConnectPolicy(context)
+        self._login_checks = LoginChecks(self._node, events, self._counters)
+        self.login_checked = self._login_checks.answered
         self._waiting_since: dict[SessionHandle, float] = {}
         self._loop = asyncio.get_running_loop()
         self._round_trip = round_trip(context.config.connection)
@@ -134,6 +145,29 @@ class Clients:
             self._reject(connection, handle)
             return
         handle.connected_at = connection.connect_sent_at or handle.connected_at
+        spooling = self._spooling
+        is_kept_for_another = spooling is not None and spooling.keeps_for_another(
+            handle.client_id, connection.login
+        )
+        can_ask = spooling is None or spooling.is_online
+        if can_ask and (is_kept_for_another or self._meets_another_login(connection)):
+            self._login_checks.ask(
+                connection, partial(self._enqueue, connection, handle), self._grant_timeout
+            )
+        elif is_kept_for_another:
+            connection.core.end_detail = f"{OF_ANOTHER_LOGIN}, as far as this offline edge knows"
+            connection.turn_away()  # it may have been handed over
+        else:
+            self._enqueue(connection, handle)
+
+    def _meets_another_login(self, connection: Connection) -> bool:
+        """Also behind a CONNECT that is being checked, which this one must not overtake."""
+        others = self._registry.queue(connection.client_id)
+        if any(self._registry[other].login != connection.login for other in others):
+            return True
+        return connection.client_id in self._login_checks
+
+    def _enqueue(self, connection: Connection, handle: SessionHandle) -> None:
         others = self._registry.queue(handle.client_id)
         if others and _is_superseded(connection, handle, others[-1]):
             connection.turn_away()
@@ -179,7 +213,6 @@ class Clients:
         handle.enter(Phase.CONNECTED)
         handle.session_present = answer.session_present
         handle.packet_ids = answer.packet_ids
-        handle.is_taken_over = answer.is_taken_over
         handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         if answer.session_present:
@@ -200,6 +233,8 @@ class Clients:
         if answer.wants_repeat and (handle.is_provisional or not _has_left_bare(connection)):
             self._events.send(handle.client_id, self._request_of(handle, may_repeat=False))
             return
+        if answer.reason_code == ReasonCode.NOT_AUTHORIZED:
+            self._login_checks.note_refusal(connection)
         if not self._link.is_remote:  # a remote edge reports the end of every connection
             self.remove(handle)
         self._reject(connection, ReasonCode(answer.reason_code))
@@ -237,6 +272,7 @@ class Clients:
         """Disconnect all clients, and wait this long at most until their ends are reported."""
         if self._sweeper:
             self._sweeper.cancel()
+        self._login_checks.close()
         for count, handle in enumerate(self.handles(), 1):
             self.end(handle, ReasonCode.SERVER_SHUTTING_DOWN)
             if not count % _ENDS_AT_ONCE:
@@ -294,7 +330,8 @@ class Clients:
             connection.keep_alive,
             connection.will,
             connected_at_ms=self._connected_at_ms(handle),
-            credentials=connection.credentials,
+            credentials=connection.login.credentials,
+            subject=connection.login.subject,
             is_stranger=handle.client_id.startswith(CLIENT_ID_PREFIX)
             and (handle.clean_start or not handle.is_integration),
             may_repeat=may_repeat,
@@ -382,8 +419,12 @@ class Clients:
             done = self.awaited_ends.sending() if is_awaited else None
         self._events.send(handle.client_id, event, done)
 
+    @property
+    def _grant_timeout(self) -> float:
+        return self._round_trip.limit(GRANT_TIMEOUT, _GRANT_ROUND_TRIPS)
+
     def _sweep(self) -> None:
-        oldest = self._loop.time() - self._round_trip.limit(GRANT_TIMEOUT, _GRANT_ROUND_TRIPS)
+        oldest = self._loop.time() - self._grant_timeout
         is_stalled = self._link.is_remote and self._link.stalled_for > self._round_trip.limit(_STALLED)
         for connection, since in [(self._registry[handle], at) for handle, at in self._waiting_since.items()]:
             # A client that has left may be at another node by now; its late CONNECT must not take that over (I14).

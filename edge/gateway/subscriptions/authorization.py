@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 def permissions_of(connection: Connection) -> Permissions | None:
     """What a client may receive; None without authentication."""
-    if connection.permissions is not None or not connection.credentials:
+    if connection.permissions is not None or not connection.login.credentials:
         return connection.permissions
     from identity.rules import UNRESTRICTED  # a node without authentication never loads that package
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Container, Iterable
 from functools import partial
 from itertools import chain
 
+from contracts.client_activity import SUBSCRIBE
 from contracts.link.port import Result
 from contracts.link.subscriptions import RemoveLeftovers
 from contracts.session_event import Granted, Subscription
@@ -33,8 +34,10 @@ from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
+from edge.mqtt.reason_codes import code_name
 from edge.mqtt.states import State
 from sluicemq.formats.topics import is_exclusive
+from telemetry.refusals import PER_CLIENT
 from telemetry.stall_watchdog import StallWatchdog
 
 _Apply = Callable[[Iterable[str], PendingWrites], None]
@@ -58,6 +61,7 @@ class NodeSubscriptions:
         link = context.link
         self._link = link
         self._watchdog = watchdog
+        self._refusals = context.counters.refusals
         self._queues = WorkQueues()
         self.quota = SubscriptionQuota(config, local, context.counters)
         self._registry = registry = Registry(local, offsets, ShareMembers(link), retained, self.quota)
@@ -93,7 +97,7 @@ class NodeSubscriptions:
     ) -> None:
         """Add subscriptions, and send SUBACK when they are durable.
 
-        With an `answer`, the request is an administrator's: it gets the reason codes, and access rules do not apply.
+        With an `answer`, the request is an administrator's: it gets the reason codes.
         """
 
         def confirm(reasons: list[int]) -> None:
@@ -129,9 +133,10 @@ class NodeSubscriptions:
         """End the subscriptions that a client's rules no longer allow, without notifying it."""
 
         def revoke(filters: Iterable[str], writes: PendingWrites) -> None:
-            held = ((filter, self._registry.get(connection, filter)) for filter in filters)
-            own = [filter for filter, options in held if options and not options.by_administrator]
-            self._packets.revoke(connection, unauthorized(connection, own), writes)
+            denied = unauthorized(connection, filters)
+            for filter in list(denied)[-PER_CLIENT:]:  # for its page, and for `sluicemq explain`
+                self._refusals.add(connection.client_id, SUBSCRIBE, filter, code_name(denied[filter]))
+            self._packets.revoke(connection, denied, writes)
 
         if connection.permissions is None and connection.core.may_receive is None:
             done()

@@ -111,7 +111,7 @@ class PacketHandler:
         *,
         by_administrator: bool,
     ) -> None:
-        """Queue a SUBSCRIBE. Access rules, denied filters and quotas do not apply to an administrator.
+        """Queue a SUBSCRIBE. Denied filters and quotas do not apply to an administrator, but the client's rules do.
 
         Without an `answer` the client's next publishes do not wait for it, so it does not wait for floors either.
         """
@@ -149,7 +149,9 @@ class PacketHandler:
 
     def _subscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
         for part in parts:
-            if not part.request.by_administrator:
+            if part.request.by_administrator:
+                part.reject(unauthorized(connection, part.request.filters[part.span]))
+            else:
                 asked = part.request.filters[part.span]
                 if connection.mount is None:
                     denied = {**self._denied.among(asked), **unauthorized(connection, asked)}

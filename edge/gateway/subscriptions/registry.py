@@ -48,6 +48,7 @@ class Registry:
         if self.local.add(connection, wanted.filter, Subscription.of(wanted)):
             self.offsets.hold(wanted.filter)
         if is_new:
+            connection.filters = self.local.view(connection)
             self.quota.changed(connection, wanted.filter, 1)
         if is_application_share(connection, wanted.filter):
             self.shares.join(connection, wanted.filter, wanted.qos)

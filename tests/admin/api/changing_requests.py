@@ -107,6 +107,7 @@ EXAMPLES = [
     Example("POST /route-test", None, {"topic": "a/b"} | C1),
     Example("POST /client/explain", None, {"topic": "a/b"} | C1),
     Example("DELETE /client/subscriptions", "Unsubscribed c1 from a/#", None, C1 | {"filter": "a/#"}),
+    Example("POST /sessions/hand-over", "Handed 1 session over to jwt", {"successor": "jwt"} | C1),
     Example("POST /client/disconnect", "Disconnected the client c1", None, C1),
     Example("DELETE /client", "Cleared the session of c1", None, C1),
     Example("POST /messages", "a message to a/b", {"topic": "a/b", "payload": SECRET, "retain": True}),

@@ -28,6 +28,7 @@ from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.session_event import (
     DEVICE,
+    HAND_OVER,
     ChangeWanted,
     CommandGiven,
     ConnectionEnded,
@@ -72,6 +73,7 @@ class FakeCluster:
     """Published by the API."""
     is_silent: bool = False
     """Whether commands time out."""
+    now_ms: int = 1_764_410_000_000
     moved: int = 0
     """The number of commands that find the client reconnecting."""
     device: DeviceMessages = DeviceMessages(12, 1, 4)  # noqa: RUF009  # it is frozen
@@ -159,6 +161,10 @@ class FakeCluster:
         assert len(answers) == 1
         return answers[0]
 
+    def hand_over(self, holders, successor):
+        for client_id, holder in () if self.is_silent else holders.items():
+            self._apply(client_id, CommandGiven("k", HAND_OVER, holder=holder, successor=successor))
+
     def newest_publishes(self) -> tuple[int, ...]:
         return (41, 42)
 
@@ -199,7 +205,7 @@ class FakeCluster:
 
     def _apply(self, client_id: str, event: SessionEvent) -> list[CommandAnswer]:
         answers: list[CommandAnswer] = []
-        for effect in self.owner.apply(client_id, event, 1_764_410_000_000):
+        for effect in self.owner.apply(client_id, event, self.now_ms):
             answers += self._follow(client_id, effect)
         return answers
 

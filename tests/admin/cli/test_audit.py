@@ -70,7 +70,7 @@ ON_KAFKA = [
     ("nodes remove", "gw1", "Removed the node gw1"),
     ("backup", "saved --router-timeout 0", "Saved a backup"),
 ]
-ELSEWHERE = {"share mend", "restore", "dead-letters resend", "cluster upgrade"}
+ELSEWHERE = {"share mend", "restore", "dead-letters resend", "cluster upgrade", "sessions hand-over"}
 """An alias, a command that the Kafka test runs on a second database, and those of tests/live and tests/kafkaio."""
 
 

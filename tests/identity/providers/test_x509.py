@@ -87,6 +87,7 @@ async def test_credentials_set_client_type_and_rules(sensor: Issued) -> None:
         "x509:for sensor-7",
         credentials_id=5,
         username="sensor-7",
+        subject="sensor-7",
     )
 
 

@@ -13,7 +13,7 @@ from identity.answers import NO_RULES, Rules
 from identity.credentials import BasicCredentials
 from identity.database import open_database
 from identity.stored_credentials import StoredCredentials
-from tests.live.peers import V3_1_1, V5, Peer, eventually, within
+from tests.live.peers import TIMEOUT, V3_1_1, V5, Peer, eventually, within
 from tests.stacks import disposable_stack
 
 pytestmark = pytest.mark.integration
@@ -181,5 +181,21 @@ async def test_a_resumed_session_gets_no_queued_presence(gateway, client_id):
     await visit_then_report(gateway)
     peer = await Peer.connect(gateway, V5, client_id, user_name="unrestricted", **KEPT)
     await eventually(lambda: "delayed of outside" in seen_by(peer), "the queue has arrived")
+    assert "user of outside" not in seen_by(peer)
+    await peer.client.disconnect()
+
+
+async def test_removing_the_rules_ends_the_right_to_client_events(gateway, stored, unique):
+    name = unique("monitor")
+    stored.add(credentials(name, "", Rules(publish=(), subscribe=(".*", f"(?filter){EVENTS}"))))
+    peer = await Peer.connect(gateway, V5, name, user_name=name)
+    await peer.subscribe(EVENTS, "$SYS/#", "late", qos=1)
+    stored.change_rules({name: lambda _: NO_RULES})
+    async with asyncio.timeout(TIMEOUT):
+        while await peer.publish("may-i") == 0x87:  # noqa: ASYNC110 - the change sends no packet
+            await asyncio.sleep(0.1)
+    peer.inbox.clear()
+    await visit_then_report(gateway)
+    await eventually(lambda: "delayed of outside" in seen_by(peer), "the last message has arrived")
     assert "user of outside" not in seen_by(peer)
     await peer.client.disconnect()

@@ -21,7 +21,7 @@ FAULTS = {
     "no-local-takeover": PlantedFault(
         invariant="I7",
         description="`Clients` does not end the older connection of a client that returns to the same node.",
-        edits=[Edit("edge.gateway.sessions.clients:Clients.connect", "self._take_over(others[-1])", "pass")],
+        edits=[Edit("edge.gateway.sessions.clients:Clients._enqueue", "self._take_over(others[-1])", "pass")],
         violates={Guarantee.SESSIONS},
         needs=[{"spool"}],
         seed=11,

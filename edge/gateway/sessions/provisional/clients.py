@@ -11,7 +11,7 @@ from functools import partial
 
 from contracts.link.port import FENCED, Done, Result
 from contracts.session_event import ConnectionEnded as Ended
-from contracts.session_event import ConnectRequested, DisconnectWanted, ExchangeReleased, Granted
+from contracts.session_event import ConnectRequested, DisconnectWanted, ExchangeReleased, Granted, Rejected
 from contracts.will_record import Will
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
@@ -54,13 +54,14 @@ class SpoolingClients:
         self._registry = registry
         self._events = events
         self._clients = Clients(context, registry, events, delivery, self)
-        self.rejected = self._clients.rejected
+        self.login_checked = self._clients.login_checked
         self.send_away = self._clients.send_away
         self._loop = asyncio.get_running_loop()
         self.is_online = self.is_offline = False
         self._spool = spool
         self._has_subscriptions = has_subscriptions
         self._known = KnownSessions(spool)
+        self.keeps_for_another = self._known.is_of_another
         self._held_wills = HeldWills(spool)
         self._unreported_wills = PendingRecords()
         self._has_restarted = _HAS_JOINED in spool.notes
@@ -155,6 +156,13 @@ class SpoolingClients:
             self._reconnect(handle)  # so that it announces itself again, after that will
         else:
             self._clients.granted(answer)
+
+    def rejected(self, answer: Rejected) -> None:
+        """A session that began offline does not exist if the cluster has another login's under its id."""
+        handle = self._clients.find(answer.connection)
+        if handle is not None and handle.is_provisional and answer.reason_code == ReasonCode.NOT_AUTHORIZED:
+            self._known.forget(handle.client_id)
+        self._clients.rejected(answer)
 
     def disconnect_wanted(self, wanted: DisconnectWanted) -> None:
         """A takeover asks before it fences, so `is_lost` for an open connection means expiry."""
@@ -288,7 +296,7 @@ class SpoolingClients:
     def _send_connack(self, handle: SessionHandle, session: Session | None) -> None:
         limits = self._registry[handle].core.limits
         session = self._spool.exchanges.resume(handle.client_id, handle.session_present, session, limits)
-        self._known.connected(handle.client_id, handle.expiry)
+        self._known.connected(handle.client_id, handle.expiry, self._registry[handle].login)
         self._update(handle)
         self._clients.send_connack(handle, session)
 

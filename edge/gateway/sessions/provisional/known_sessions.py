@@ -1,18 +1,21 @@
-"""The persistent sessions that an edge has served. They decide Session Present while it is offline."""
+"""The persistent sessions that an edge has served. Offline, they decide Session Present, and who may connect."""
 
 from collections import OrderedDict
 
+from contracts import typed_json
+from contracts.login import NO_LOGIN, Login
 from contracts.session_event import NEVER
 from contracts.wall_clock import machine_ms
 from edge.gateway.spool.spool import Spool
 
 _PREFIX = "session/"
 _LOCAL = "local-session/"
+_LOGIN = "session-login/"
 _LIMIT = 100_000  # sessions; the least recently used one is forgotten
 
 
 class KnownSessions:
-    """One note in the spool for each: when the session expires, or empty if that is not known.
+    """One note in the spool for each: when the session expires, or empty if that is not known. Another has its login.
 
     The time is the machine's, because an edge that starts offline has no other.
     """
@@ -25,11 +28,24 @@ class KnownSessions:
         at_ms = self._expiries.get(_PREFIX + client_id)
         return at_ms is not None and (not at_ms or int(at_ms) > machine_ms())
 
-    def connected(self, client_id: str, expiry: int) -> None:
+    def is_of_another(self, client_id: str, login: Login) -> bool:
+        """Whether it knows a session under this id that another login had last."""
+        note = self._spool.notes.get(_LOGIN + client_id)
+        if note is None or client_id not in self:
+            return False
+        return not typed_json.load(Login, note, "a session's login").admits(login)
+
+    def connected(self, client_id: str, expiry: int, login: Login = NO_LOGIN) -> None:
         """A client was accepted, with this session expiry in seconds."""
         self._set(_PREFIX + client_id, b"" if expiry else None)
+        if expiry:
+            self._set_login(client_id, login)
         if len(self._expiries) > _LIMIT:
             self._set(next(iter(self._expiries)), None)
+
+    def forget(self, client_id: str) -> None:
+        """The session does not exist."""
+        self._set(_PREFIX + client_id, None)
 
     def disconnected(self, client_id: str, expiry: int) -> None:
         """Its session begins to expire."""
@@ -52,3 +68,9 @@ class KnownSessions:
             self._expiries[key] = value
         else:
             self.set_local(key.removeprefix(_PREFIX), False)
+            self._set_login(key.removeprefix(_PREFIX), NO_LOGIN)
+
+    def _set_login(self, client_id: str, login: Login) -> None:
+        note = typed_json.dump(login) if login.credentials else None
+        if note != self._spool.notes.get(_LOGIN + client_id):
+            self._spool.note(_LOGIN + client_id, note)

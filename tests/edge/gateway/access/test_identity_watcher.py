@@ -82,7 +82,7 @@ async def test_changed_rules_apply_to_open_connections(database: Database) -> No
     harness.stored.change_rules({"all": lambda _: Rules()})
     await look(harness)
     assert _permissions(connection) is None
-    assert harness.dropped == [connection]
+    assert harness.dropped == [connection] * 2  # only a rule can allow client events
     await harness.access.close()
 
 

@@ -49,26 +49,19 @@ async def test_a_resumed_session_keeps_only_permitted_filters() -> None:
     assert harness.log.records == [("b", False)]
 
 
-async def test_an_administrator_is_not_bound_by_the_clients_rules() -> None:
-    """The rules do not revoke such a subscription until the client subscribes to it itself."""
-    harness, client = Harness(), FakeClient("a")
-    connection = cast(Connection, client)
+async def test_an_administrator_is_bound_by_the_clients_rules_but_not_by_denied_filters() -> None:
+    harness, client = Harness(), FakeClient("a", "nobody")
     told: list[list[int]] = []
     wanted = (packets.Subscription("b", 1), packets.Subscription("nobody", 2))
-    harness.subscribing.subscribe(connection, SubscribeReceived(packets.Subscribe(0, wanted)), told.append)
-    assert told == [[1, 2]]
-    harness.subscribing.drop_unauthorized(connection)
-    assert sorted(harness.local.filters(connection)) == ["b", "nobody"]
-    [made] = harness.told
-    assert isinstance(made, Subscribed)
-    assert all(subscription.by_administrator for subscription in made.subscriptions)
-    kept = made.subscriptions
-    other, back = Harness(), FakeClient("a")
-    resume(other, back, kept)
-    assert sorted(other.local.filters(cast(Connection, back))) == ["b", "nobody"]
-    assert harness.subscribe(client, "b") == [0x87]
-    client.allow("b")
-    assert harness.subscribe(client, "b") == [1]
-    client.allow("a")
-    harness.subscribing.drop_unauthorized(connection)
-    assert harness.local.filters(connection) == ["nobody"]
+    event = SubscribeReceived(packets.Subscribe(0, wanted))
+    harness.subscribing.subscribe(cast(Connection, client), event, told.append)
+    assert told == [[0x87, 2]]
+
+
+async def test_what_an_administrator_gave_an_offline_client_is_checked_when_it_returns() -> None:
+    harness, client = Harness(), FakeClient("a")
+    resume(harness, client, tuple(Subscription(filter, 1, by_administrator=True) for filter in "ab"))
+    assert harness.local.filters(cast(Connection, client)) == ["a"]
+    assert [(refusal.name, refusal.reason) for refusal in harness.context.counters.refusals.of("c")] == [
+        ("b", "not_authorized")
+    ]

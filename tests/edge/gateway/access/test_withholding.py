@@ -51,9 +51,14 @@ def test_the_rule_is_rejected_where_it_has_no_meaning(rules):
         check_rules(rules)
 
 
-async def test_checks_begin_with_the_rule_and_outlast_it():
+async def test_only_a_client_with_subscribe_rules_is_checked():
     client = fanout.FakeClient("c")
-    for rules, is_checked in ((STRICT, False), (WITHHOLDING, True), (STRICT, True), (NO_RULES, False)):
+    for rules, is_checked in (
+        (NO_RULES, False),
+        (Rules(publish=()), False),
+        (STRICT, True),
+        (WITHHOLDING, True),
+    ):
         admit(client, rules)
         assert (client.core.may_receive is not None) is is_checked
         assert client.core.withholds("a/secret") is is_checked

@@ -43,13 +43,14 @@ class FakeClient:
     """The fan-out's view of a connection; the test controls the client side."""
 
     is_slow = False
-    history = held_messages = move = None
+    history = held_messages = mount = move = None
+    filters = ()
     outflow: Outflow | None = None
 
-    def __init__(self, client_id: str, *, is_persistent: bool = False) -> None:
+    def __init__(self, client_id: str, *, is_persistent: bool = False, window: int = 1_000) -> None:
         self.client_id = client_id
         self.is_persistent = is_persistent
-        self.core = ServerConnection(ServerLimits(), 0.0)
+        self.core = ServerConnection(ServerLimits(maximum_in_flight=window), 0.0)
         self.core.receive_data(packet_bytes(Connect(client_id, V5, clean_start=True), V5), 1.0)
         self.core.accept()
         self.core.data_to_send()

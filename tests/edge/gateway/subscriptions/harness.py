@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from configuration.sections.limits import LimitSection
 from contracts.link.port import Result
 from contracts.link.publishing import GetPublishEnds, PublishEnds
+from contracts.login import NO_LOGIN
 from contracts.subscription_record import SubscriptionRecord, decode, decode_key, encode_key, encode_value
 from coordinator.services import Services
 from coordinator.subscriptions.requests import SubscriptionRequests
@@ -31,7 +32,7 @@ async def idle():
 
 class FakeClient:
     history = last_sent = held_messages = mount = move = max_subscriptions = tracer = None
-    credentials = ""
+    login = NO_LOGIN
 
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"
@@ -164,7 +165,8 @@ class Harness:
         self.told, self.local, self.connections = [], LocalSubscriptions(), Connections()
         self.watchdog = SimpleNamespace(check=lambda: None)
         parts = self.local, DeduplicationOffsets(), self.connections, self, self.watchdog, NothingRetained()
-        self.subscribing = NodeSubscriptions(edge_context(self.log, exclusive=exclusive, **limits), *parts)
+        self.context = edge_context(self.log, exclusive=exclusive, **limits)
+        self.subscribing = NodeSubscriptions(self.context, *parts)
 
     def ask(self, client, *filters):
         """Send a SUBSCRIBE at QoS 1."""

@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from contracts.login import Login
 from identity.answers import Rules
 from identity.rules import Permissions
 from sluicemq.formats.system_topics import is_about_clients, reaches_clients
@@ -55,7 +56,7 @@ def test_which_rules_name_presence(rule, names_them):
 @pytest.mark.parametrize("credentials", ["basic:backend", ""])
 async def test_without_rules_only_a_filter_that_reaches_them_starts_the_checks(credentials):
     harness, client = Harness(), FakeClient()
-    client.permissions, client.credentials = None, credentials
+    client.permissions, client.login = None, Login(credentials)
     harness.subscribe(client, "#", "$SYS/broker/#", "$SYS/brokers/+/uptime", "$tenant/+/$sparkplug/#")
     assert client.core.may_receive is None
     assert harness.subscribe(client, "$SYS/#") == [1]
