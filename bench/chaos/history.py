@@ -22,6 +22,8 @@ DROPPED, DISCONNECTED, ABANDONED = "dropped", "disconnected", "abandoned"
 CLOSED = "closed by the gateway or a keep-alive timeout"
 OVERFLOWED = f"{CLOSED} (0x97)"
 """How the gateway ends an MQTT 5 client's clean session whose queue is full."""
+TAKEN_OVER = f"{CLOSED} (0x8e)"
+"""How it ends an MQTT 5 client's connection for a newer one."""
 GIVEN_UP = "given up before the CONNACK"
 ANSWERS = CONNACK, SUBACK, PUBACK, MESSAGE, SHARED = (
     "CONNACK",
@@ -263,6 +265,26 @@ class Wait:
 
 
 @dataclass
+class LoginVisit:
+    """A CONNECT with a client id that several logins use, and what it received."""
+
+    client: str
+    node: str
+    login: str
+    allowed: str
+    """The filter that its rules allow."""
+    is_entitled: bool
+    """Whether the session is this login's, or has been handed over to it."""
+    opened_at: float
+    accepted_at: float = NEVER
+    session_present: bool = False
+    is_refused: bool = False
+    """Whether its CONNACK said that it is not authorized."""
+    received: list[str] = field(default_factory=list)
+    """The topics of its messages."""
+
+
+@dataclass
 class Backup:
     """A backup beside the traffic."""
 
@@ -301,6 +323,8 @@ class History:
     """By topic, the persistent client that publishes it."""
     waits: list[Wait] | None = None
     """Those of bystanders; None if the run has none."""
+    logins: list[LoginVisit] | None = None
+    """None if no two logins share a client id."""
 
     def window(self, session: Session) -> int:
         """The most messages that a session can have been sent without having acknowledged them."""

@@ -28,7 +28,7 @@ from sluicemq.formats.mount_points import MountPoint
 from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 
-_KAFKA = "kafka-of-the-administrator.invalid:9092"
+ADMINISTRATORS_KAFKA = "kafka-of-the-administrator.invalid:9092"
 _FORGETTING = 0.05
 _MOST_FORGOTTEN = 2
 """In one connection. More would fill a small window, and MQTT then requires the broker to wait."""
@@ -192,7 +192,7 @@ class Administered(Subscriber):
         pass
 
     async def _administer(self):
-        commands = Commands(_KAFKA, KafkaTopics(), Writer(_KAFKA))
+        commands = Commands(ADMINISTRATORS_KAFKA, KafkaTopics(), Writer(ADMINISTRATORS_KAFKA))
         while True:
             await asyncio.sleep(self._choice.uniform(*self.plan.between_changes))
             if not self._context.is_roaming:

@@ -23,7 +23,7 @@ from contracts import state_record
 from kafkaio.topics import create_topics
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.mount_points import MountPoint
-from tests.simulation import limits, store, tenants
+from tests.simulation import limits, logins, store, tenants
 from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster
 from tests.simulation.faults import BACKGROUND, FAULTS, Stage
@@ -121,8 +121,9 @@ def run_scenario(scenario):
     limits.apply(scenario.tiny)
     broker.speed, store.server.seconds_per_call = scenario.speed, scenario.speed.latency
     sys.stdout = io.StringIO()  # Nodes announce their addresses there.
-    if scenario.tenants:
-        tenants.mount_clients(tenants.in_password, scenario.layout.settings["application_clients"])
+    if scenario.tenants or scenario.has_logins:
+        login_of = logins.login_of if scenario.has_logins else tenants.without_rules
+        tenants.mount_clients(tenants.in_password, scenario.layout.settings["application_clients"], login_of)
         scenario.layout.settings |= tenants.AUTHENTICATING
     with tempfile.TemporaryDirectory() as folder:
         if scenario.spooling_edge:
@@ -215,6 +216,7 @@ async def _drive(scenario, cluster, run, contexts):
 
     async with asyncio.TaskGroup() as group:
         beside = [BACKGROUND[name](stage, context.options.random(name)) for name in scenario.background]
+        beside += [logins.OtherLogins(own, scenario.plans).run() for own in contexts if scenario.has_logins]
         tasks = [
             group.create_task(work)
             for work in (*beside, _count_drops(context.timeline, run.history, cluster))

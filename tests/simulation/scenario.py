@@ -22,6 +22,7 @@ _STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "
 _ROLLOVERS = (2.0, 6.0, 60.0)
 _GROWING_SHARE = 0.1
 _TENANTS_SHARE = 0.1
+_LOGINS_SHARE = 0.25
 _OFFLINE_SHARE = 0.5
 """Of the seeds with a spool."""
 _QUEUED_BYTES = 120
@@ -43,6 +44,8 @@ class Scenario:
     speed: Speed
     tenants: tuple[str, ...] = ()
     """Each of them has a client for every plan."""
+    has_logins: bool = False
+    """Whether clients have rules, and other logins use their ids (logins.py)."""
 
     @property
     def spooling_edge(self):
@@ -56,7 +59,8 @@ class Scenario:
         layout, speed = self.layout, self.speed
         return "\n".join(
             (
-                f"Features: {', '.join(self.features)}{' for two tenants' if self.tenants else ''}",
+                f"Features: {', '.join(self.features)}{' for two tenants' if self.tenants else ''}"
+                f"{', with other logins' if self.has_logins else ''}",
                 f"Faults: {', '.join((*self.faults, *self.background, *limits.traits_of(self.tiny))) or 'none'}",
                 f"Cluster: {layout.gateways} gateways, {layout.edges} edges, {layout.coordinators} coordinators,"
                 f" {layout.partitions} partitions; Kafka's latency is {speed.latency * 1_000:g} ms",
@@ -91,8 +95,19 @@ def scenario_of(seed):
     if "full_headers" in limits.traits_of(tiny):  # Publishes then wait for the next rollover.
         layout.rollover_seconds = min(_ROLLOVERS)
     tenants = TENANTS if random("tenants").random() < _TENANTS_SHARE else ()
+    has_logins = random("logins").random() < _LOGINS_SHARE
     return Scenario(
-        seed, features, faults, background, [*plans, witness()], layout, queues, tiny, speed, tenants
+        seed,
+        features,
+        faults,
+        background,
+        [*plans, witness()],
+        layout,
+        queues,
+        tiny,
+        speed,
+        tenants,
+        has_logins,
     )
 
 

@@ -44,6 +44,7 @@ def traits_of(scenario):
         "small_window": limits.in_flight < _SMALL and _WINDOW in scenario.tiny,
         "spreading_shares": layout.settings["share_strategy"] in ("round_robin", "random"),
         "tenants": bool(scenario.tenants),
+        "logins": scenario.has_logins,
         "no_faults": not scenario.faults,
         "small_pages": _PAGE in scenario.tiny,
         "several_faults": len(scenario.faults) > 1,

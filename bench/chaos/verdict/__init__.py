@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from bench.chaos.history import History
+from bench.chaos.verdict.access import check_access
 from bench.chaos.verdict.backup import check_backup
 from bench.chaos.verdict.bystanders import check_bystanders
 from bench.chaos.verdict.cases import Case, Guarantee, Row, Verdict
@@ -42,6 +43,7 @@ _CHECKS = (
     check_presence,
     check_backup,
     check_bystanders,
+    check_access,
 )
 
 
@@ -52,6 +54,7 @@ def judge(history: History) -> Verdict:
         Guarantee.PRESENCE: history.presence is not None,
         Guarantee.DROPS: history.drops is not None,
         Guarantee.BYSTANDERS: history.waits is not None,
+        Guarantee.ACCESS: history.logins is not None,
     }
     rows, used = (
         {guarantee: Row() for guarantee in Guarantee if applies.get(guarantee, True)},

@@ -10,7 +10,7 @@ from bench.chaos.verdict.excuses import Cause, Excuse
 
 
 class Guarantee(StrEnum):
-    """The rows of the table in docs/guarantees.md, what docs/backup.md promises, I23, and that faults stay local."""
+    """The rows of the table in docs/guarantees.md, what docs/backup.md promises, I23, I30, and local faults."""
 
     ACKNOWLEDGEMENTS = "Acknowledgements"
     SUBSCRIPTIONS = "Subscriptions"
@@ -24,6 +24,7 @@ class Guarantee(StrEnum):
     BACKUP = "Backup"
     DROPS = "Counted drops"
     BYSTANDERS = "Bystanders"
+    ACCESS = "Access"
 
 
 class Case(NamedTuple):

@@ -5,6 +5,7 @@ finds one, the clients, the faults or the verdict lack something: add that, and 
 """
 
 from tests.simulation.planted import (
+    access,
     drops,
     persistence,
     publishing,
@@ -16,6 +17,6 @@ from tests.simulation.planted import (
 
 PLANTED = {
     name: fault
-    for subject in (publishing, subscriptions, persistence, sessions, retained, drops, tenants)
+    for subject in (publishing, subscriptions, persistence, sessions, retained, drops, tenants, access)
     for name, fault in subject.FAULTS.items()
 }
