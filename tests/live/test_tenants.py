@@ -242,7 +242,7 @@ async def test_a_session_stays_with_its_login_until_it_is_handed_over(shared, co
     script = recipe.replace("basic:fleet-2026", f"basic:{old}").replace("basic:fleet-2027", f"basic:{new}")
     assert "Handed 1 session over" in await asyncio.to_thread(run, shared, f"{script}\nsluicemq audit list")
     heir = await connect(shared.mqtt[1], V5, client_id, user_name=new, **KEPT)
-    assert await heir.payloads_until("open") == ["open"]
+    assert await heir.payloads_until("open") == []  # not the code, which its rules exclude
     with pytest.raises(ConnectionLostError, match="0x87"):
         await connect(shared.mqtt[0], V5, client_id, user_name=old, **KEPT)
 
