@@ -10,9 +10,10 @@ from admin.cluster.states import StateView
 from admin.kafka_errors import admin_errors
 from contracts import tenant_record
 from contracts.quotas import NEARLY_FULL
-from contracts.tenant_record import TenantLimits
+from contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
 from identity.errors import InvalidError
 from identity.limits import Limits, check_limits, typed_count, typed_value
+from identity.revisions import revision_of
 from kafkaio.settings_log import SettingsLog
 from sluicemq.formats.mount_points import MountPoint, split_client_id
 from sluicemq.formats.topics import SHARE_PREFIX
@@ -41,15 +42,18 @@ class TenantStatus:
     limits: TenantLimits
     warnings: list[str]
     """One for each limit that is nearly reached."""
+    revision: int
+    """Changes with its limits."""
 
 
 def tenants_of(view: ClusterView, states: StateView, mount_points: Iterable[str] = ()) -> list[TenantStatus]:
-    """Those that have sessions, retained messages or limits, and those named. Raises `NotReadyError`."""
+    """Those that have had a session, have retained messages or limits, or are named. Raises `NotReadyError`."""
     with view.reading():
         names = {
             *view.sessions.by_tenant,
             *view.retained.tenants,
             *states.tenants.limits.copy(),
+            *states.tenants.seen.copy(),
             *mount_points,
         }
         return [status_of(name, view, states) for name in sorted(names)]
@@ -67,7 +71,9 @@ def status_of(name: str, view: ClusterView, states: StateView) -> TenantStatus:
         limit = getattr(limits, field)
         if limit is not None and used >= NEARLY_FULL * limit:
             warnings.append(f"the tenant {name} has {used:,} of {limit:,} {LABELS[field]}")
-    return TenantStatus(name, sessions, connected, retained, retained_bytes, limits, warnings)
+    return TenantStatus(
+        name, sessions, connected, retained, retained_bytes, limits, warnings, revision_of(limits)
+    )
 
 
 def drops_of_tenant(name: str, states: StateView) -> list[MostDropped]:
@@ -111,3 +117,19 @@ def store_limits(log: SettingsLog, name: str, limits: TenantLimits) -> None:
         admin_errors(),
     ):
         log.append([tenant_record.encode_limits(name, limits)])
+
+
+def forget_tenant(log: SettingsLog, tenant: TenantStatus) -> None:
+    """Delete a tenant's limits, and the record that it exists. Raises `InvalidError` or `AdminError`."""
+    name = tenant.mount_point
+    if tenant.sessions or tenant.retained:
+        raise InvalidError(
+            f"the tenant {name} still has {tenant.sessions:,} sessions and {tenant.retained:,} retained messages: "
+            "delete them first"
+        )
+    records = (
+        tenant_record.encode_limits(name, NO_TENANT_LIMITS),
+        tenant_record.encode_seen(name, is_seen=False),
+    )
+    with outcomes.recorded(f"Removed the tenant {name}", tenant=name), admin_errors():
+        log.append(records)

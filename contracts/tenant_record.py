@@ -2,6 +2,8 @@
 
 * `tenant/<mount point>`: its limits, written by an administrator.
 * `tenant-sessions/<partition>/<mount point>`: its sessions in one partition, written by that partition's owner.
+* `tenant-seen/<mount point>`: it has had a session. Its messages may outlast its sessions, for example in another
+  client's queue, so only an administrator deletes this.
 """
 
 from contextlib import suppress
@@ -11,7 +13,7 @@ from contracts import typed_json
 from sluicemq.formats.errors import RecordError
 
 KEY_PREFIX = b"tenant"
-_LIMITS, _SESSIONS = "tenant", "tenant-sessions"
+_LIMITS, _SESSIONS, _SEEN = "tenant", "tenant-sessions", "tenant-seen"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +42,11 @@ def encode_sessions(tenant: str, partition: int, count: int) -> tuple[bytes, byt
     return f"{_SESSIONS}/{partition}/{tenant}".encode(), b"%d" % count if count else None
 
 
+def encode_seen(tenant: str, *, is_seen: bool) -> tuple[bytes, bytes | None]:
+    """Key and value."""
+    return f"{_SEEN}/{tenant}".encode(), b"true" if is_seen else None
+
+
 class TenantRecords:
     """The current records, given all in order. One thread takes them, and any may read."""
 
@@ -47,6 +54,12 @@ class TenantRecords:
         self.limits: dict[str, TenantLimits] = {}
         self.sessions: dict[str, dict[int, int]] = {}
         """By tenant and partition. A tenant's counts are replaced as a whole, so a reader can iterate over them."""
+        self.seen: set[str] = set()
+        self._seen_by_folded: dict[str, str] = {}
+
+    def twin_of(self, tenant: str) -> str:
+        """For a tenant that has not been seen, a seen one whose name differs only in case; otherwise empty."""
+        return "" if tenant in self.seen else self._seen_by_folded.get(tenant.casefold(), "")
 
     def limits_of(self, tenant: str) -> TenantLimits:
         """A tenant needs no record."""
@@ -58,6 +71,8 @@ class TenantRecords:
         if kind == _LIMITS:
             self._take_limits(name, value)
             return name
+        if kind == _SEEN:
+            self._take_seen(name, is_seen=value is not None)
         partition, _, tenant = name.partition("/")
         if kind == _SESSIONS and partition.isdecimal():
             self._take_sessions(tenant, int(partition), int(value) if value and value.isdigit() else 0)
@@ -68,6 +83,14 @@ class TenantRecords:
             self.limits[tenant] = typed_json.load(TenantLimits, value, "a tenant's limits")
             return
         self.limits.pop(tenant, None)
+
+    def _take_seen(self, tenant: str, *, is_seen: bool) -> None:
+        if is_seen:
+            self.seen.add(tenant)
+            self._seen_by_folded[tenant.casefold()] = tenant
+        else:
+            self.seen.discard(tenant)
+            self._seen_by_folded = {name.casefold(): name for name in self.seen}
 
     def _take_sessions(self, tenant: str, partition: int, count: int) -> None:
         counts = {**self.sessions.get(tenant, {}), partition: count}

@@ -55,11 +55,13 @@ class Success:
     limits: Limits = NO_LIMITS
     """Those of the stored credentials."""
     mount_point: str = ""
-    """Its tenant; empty for a client that sees the whole cluster."""
+    """Its tenant; empty for a client that has the cluster's own names."""
     client_id_prefix: str = ""
     """With which a client id that it has chosen must begin."""
     subject: str = ""
     """The verified name that tells it from other clients with the same `who`. Their sessions are kept apart."""
+    all_tenants: bool = False
+    """Whether it may see every tenant. With neither this nor a mount point, it is accepted only while there is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +82,8 @@ class Failure:
     """One line for the log and for the list of unauthorized clients; never sent to the client."""
     is_temporary: bool = False
     """The provider was unavailable, so the credentials may be valid and the client may retry."""
+    mount_point: str = ""
+    """The tenant whose login it has tried, if that is known. It is not proven, so it only labels the failure."""
 
 
 Answer = Success | Skipped | Failure

@@ -62,7 +62,8 @@ class BasicProvider:
             if self._password_matches(credentials.password_hash, password):
                 # Credentials with only a client id accept any user name, so it is unverified.
                 return credentials.answer("basic", "" if credentials.username is None else None)
-        return Failure("no password was given" if password is None else "the password is wrong")
+        reason = "no password was given" if password is None else "the password is wrong"
+        return Failure(reason, mount_point=candidates[0].mount_point)
 
     def _password_matches(self, password_hash: str | None, password: bytes | None) -> bool:
         if password_hash is None:

@@ -1,5 +1,6 @@
 """The in-memory block list that gateways check at each CONNECT. No I/O."""
 
+from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -8,7 +9,9 @@ from identity.addresses import NetworkIndex, is_address, parse_address, parse_ne
 from identity.block_mistakes import check_block_pattern, name_warning, pattern_warning
 from identity.credentials import check_name
 from identity.errors import InvalidError
+from identity.mount_points import typed_mount_point
 from identity.patterns import check_pattern, matches
+from sluicemq.formats.mount_points import MountPoint, split_client_id
 
 _YEAR_10000_MS = 253_402_300_800_000  # no later time can be shown
 
@@ -33,6 +36,15 @@ class Block:
     """A note for operators."""
     expires_at_ms: int | None = None
     """Epoch milliseconds; None for a permanent block."""
+    mount_point: str | None = None
+    """The only tenant that it concerns; empty for the clients outside all tenants, and None for every client."""
+
+    @property
+    def scope(self) -> str:
+        """Whom it concerns, as a phrase that follows the value; empty for every client."""
+        if self.mount_point is None:
+            return ""
+        return f" in the tenant {self.mount_point}" if self.mount_point else " outside the tenants"
 
     def is_over(self, now_ms: int) -> bool:
         """Whether it has expired."""
@@ -45,6 +57,8 @@ class Block:
             InvalidError: The value is malformed.
         """
         check_name(self.value, "value")
+        if self.mount_point and (typed := typed_mount_point(self.mount_point)) != self.mount_point:
+            return replace(self, mount_point=typed).normalized()
         if self.is_pattern:
             check_pattern(self.value, placeholders=False)
         elif self.subject is Subject.ADDRESS:
@@ -67,6 +81,12 @@ class Block:
             check_name(self.reason, "reason")
         if not 0 <= (self.expires_at_ms or 0) < _YEAR_10000_MS:
             raise InvalidError("the expiry is not between 1970 and 9999: leave it out for a permanent block")
+        if block.subject is Subject.CLIENT_ID and block.mount_point is not None:
+            tenant, own_id = split_client_id(block.value)
+            if tenant and tenant != block.mount_point:
+                raise InvalidError(
+                    f"that is an id in the tenant {tenant!r}: give {own_id!r} to block it{block.scope}"
+                )
         if block.is_pattern:
             check_block_pattern(block.value, is_for_address=is_for_address)
         elif is_for_address:
@@ -102,12 +122,37 @@ class BlockList:
 
     def __init__(self, blocks: Iterable[Block]) -> None:
         """`blocks` must be validated, and may include expired entries."""
+        by_scope: defaultdict[str | None, list[Block]] = defaultdict(list)
+        for block in blocks:
+            by_scope[block.mount_point].append(block)
+        self._count = sum(map(len, by_scope.values()))
+        self._indexes = {scope: _Index(of_scope) for scope, of_scope in by_scope.items()}
+
+    def __len__(self) -> int:
+        return self._count
+
+    def find(
+        self, client_id: str, username: str | None, address: str, now_ms: int, mount_point: str | None = None
+    ) -> Block | None:
+        """The active entry that blocks a client, if any.
+
+        `client_id` is the client's own, and `address` has no port. `mount_point` is empty outside all tenants, and
+        None while it is unknown. A block may name a tenant's client by its own id or by the cluster's.
+        """
+        client_ids = [client_id, MountPoint(mount_point).client_id(client_id)] if mount_point else [client_id]
+        indexes = filter(None, map(self._indexes.get, dict.fromkeys((None, mount_point))))
+        found = (index.find(name, username, address, now_ms) for index in indexes for name in client_ids)
+        return next(filter(None, found), None)
+
+
+class _Index:
+    """The blocks of one scope."""
+
+    def __init__(self, blocks: Iterable[Block]) -> None:
         self._exact: dict[tuple[Subject, str], Block] = {}
         self._patterns: list[Block] = []
         self._ranges: NetworkIndex[Block] = NetworkIndex()
-        self._count = 0
         for block in blocks:
-            self._count += 1
             if block.is_pattern:
                 self._patterns.append(block)
             elif block.subject is Subject.ADDRESS and "/" in block.value:
@@ -115,11 +160,7 @@ class BlockList:
             else:
                 self._exact[block.subject, block.value] = block
 
-    def __len__(self) -> int:
-        return self._count
-
     def find(self, client_id: str, username: str | None, address: str, now_ms: int) -> Block | None:
-        """The active entry that blocks a client, if any. `address` has no port."""
         parsed = parse_address(address)
         names = {
             Subject.CLIENT_ID: client_id,

@@ -3,8 +3,9 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import asdict
 from itertools import islice
+from typing import Any
 
-from sqlalchemy import delete, insert, select
+from sqlalchemy import Row, delete, insert, select
 
 from identity.block_list import Block, Subject
 from identity.changes import MOST_ITEMS, record_change
@@ -34,11 +35,10 @@ class BlockedClients:
             self._database.read_connection() as connection,
             connection.execute(query.execution_options(yield_per=BATCH_ROWS)) as rows,
         ):
-            for row in rows:
-                yield Block(Subject(row.subject), row.value, row.is_pattern, row.reason, row.expires_at)
+            yield from map(_read, rows)
 
     def put(self, blocks: Iterable[Block]) -> int:
-        """Store entries atomically, replacing those with the same subject and value; returns the number given.
+        """Store entries atomically, replacing those with the same subject, value and tenant; returns the number given.
 
         Raises:
             InvalidError: An entry is invalid.
@@ -62,6 +62,7 @@ class BlockedClients:
                         "is_pattern": block.is_pattern,
                         "reason": block.reason,
                         "expires_at": block.expires_at_ms,
+                        "mount_point": block.mount_point,
                     }
                     for key, block in batch.items()
                 ]
@@ -83,8 +84,8 @@ class BlockedClients:
             gone = delete(BlockedRow).where(BlockedRow.entry_key == _key(block.normalized()))
             if not delete_rows(session, gone):
                 raise EntryNotFoundError(
-                    f"{block.value!r} is not blocked by {block.subject}{' pattern' if block.is_pattern else ''}: "
-                    "see `sluicemq blocked list`"
+                    f"{block.value!r} is not blocked by {block.subject}{' pattern' if block.is_pattern else ''}"
+                    f"{block.scope}: see `sluicemq blocked list`"
                 )
         block = block.normalized()
         record_change(
@@ -92,6 +93,7 @@ class BlockedClients:
             subject=block.subject,
             value=block.value,
             is_pattern=block.is_pattern,
+            mount_point=block.mount_point,
         )
 
     def drop_expired(self) -> int:
@@ -99,7 +101,7 @@ class BlockedClients:
         with self._database.writing() as session:
             is_expired = BlockedRow.expires_at <= self._database.now_ms()
             rows = session.scalars(select(BlockedRow).where(is_expired).limit(MOST_ITEMS))
-            first = [Block(Subject(r.subject), r.value, r.is_pattern, r.reason, r.expires_at) for r in rows]
+            first = [_read(row) for row in rows]
             count = delete_rows(session, delete(BlockedRow).where(is_expired))
         if count:
             record_change("Removed the expired blocks", count=count, blocks=first)
@@ -107,8 +109,13 @@ class BlockedClients:
 
 
 def _named(block: Block) -> str:
-    return f"the {block.subject}{' pattern' if block.is_pattern else ''} {block.value}"
+    return f"the {block.subject}{' pattern' if block.is_pattern else ''} {block.value}{block.scope}"
+
+
+def _read(row: BlockedRow | Row[Any]) -> Block:
+    return Block(Subject(row.subject), row.value, row.is_pattern, row.reason, row.expires_at, row.mount_point)
 
 
 def _key(block: Block) -> str:
-    return key_of(block.subject, block.value, block.is_pattern)
+    scope = () if block.mount_point is None else (block.mount_point,)
+    return key_of(block.subject, block.value, block.is_pattern, *scope)

@@ -8,6 +8,7 @@ An MQTT 5.0 CONNECT with an authentication method goes only to that method's pro
 
 import logging
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Protocol, runtime_checkable
 
 from identity.answers import NO_RULES, Answer, ClientType, Failure, Skipped, Success
@@ -87,7 +88,7 @@ class Chain:
                 _log.exception("Authentication provider %s failed", provider.name)
                 return Failure(f"{provider.name}: internal error", is_temporary=True)
             if isinstance(answer, Failure):
-                return Failure(f"{provider.name}: {answer.reason}", answer.is_temporary)
+                return replace(answer, reason=f"{provider.name}: {answer.reason}")
             if isinstance(answer, Skipped):
                 skipped.append(f"{provider.name}: {answer.reason}")
             else:

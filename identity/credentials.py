@@ -11,7 +11,7 @@ from typing import Any, ClassVar, Protocol
 from identity.answers import NO_RULES, ClientType, Failure, Rules, Success
 from identity.errors import InvalidError
 from identity.limits import LABELS, NO_LIMITS, Limits, check_limits
-from identity.mount_points import typed_mount_point
+from identity.mount_points import NO_TENANT_NAMED, typed_mount_point
 from identity.patterns import CLIENT_ID, USERNAME, check_pattern
 from identity.rules import check_rules, placeholders
 from identity.scram_names import prepared_name
@@ -46,12 +46,18 @@ class Described:
     limits: Limits = NO_LIMITS
     mount_point: str = ""
     client_id_prefix: str = ""
-    """These two are as in `Success`."""
+    all_tenants: bool = False
+    """These three are as in `Success`."""
+
+    @property
+    def names_tenants(self) -> bool:
+        """Whether somebody has chosen a mount point or all tenants."""
+        return bool(self.mount_point) or self.all_tenants
 
     def answer(self, provider: str, username: str | None, subject: str = "") -> Success | Failure:
         """The result for a client that has proved these credentials; `username` and `subject` are as in `Success`."""
         if not self.is_enabled:
-            return Failure(f"the credentials {self.name!r} are disabled")
+            return Failure(f"the credentials {self.name!r} are disabled", mount_point=self.mount_point)
         who = f"{provider}:{self.name}"
         return Success(
             self.client_type,
@@ -63,6 +69,7 @@ class Described:
             subject=subject,
             mount_point=self.mount_point,
             client_id_prefix=self.client_id_prefix,
+            all_tenants=self.all_tenants,
         )
 
 
@@ -150,12 +157,19 @@ def check_credentials(credentials: Credentials) -> None:
 def _check_confinement(credentials: Credentials) -> None:
     if typed_mount_point(credentials.mount_point) != credentials.mount_point:
         raise InvalidError(f"the mount point {credentials.mount_point!r} ends with a slash: remove that")
+    if credentials.mount_point and credentials.all_tenants:
+        raise InvalidError("both a mount point and all tenants are named: choose one of them")
     if not (prefix := credentials.client_id_prefix):
         return
     check_name(prefix, "client id prefix")
     client_id = credentials.client_id if isinstance(credentials, BasicCredentials) else None
     if client_id is not None and not client_id.startswith(prefix):
         raise InvalidError(f"the client id {client_id!r} lacks the prefix {prefix!r}: change one of them")
+
+
+def no_tenant_named(name: str) -> InvalidError:
+    """The error for credentials whose clients would be refused, because they say nothing about tenants."""
+    return InvalidError(f"the credentials {name!r} name {NO_TENANT_NAMED}: give them one of the two")
 
 
 def public_fields(credentials: Credentials) -> dict[str, Any]:
@@ -172,6 +186,7 @@ def public_fields(credentials: Credentials) -> dict[str, Any]:
         "enabled": credentials.is_enabled,
         "limits": {name: getattr(credentials.limits, name) for name in LABELS},
         "mount_point": credentials.mount_point or None,
+        "all_tenants": credentials.all_tenants,
         "client_id_prefix": credentials.client_id_prefix or None,
     }
 

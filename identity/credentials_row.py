@@ -72,6 +72,7 @@ def read(row: CredentialsRow | Row[Any]) -> Credentials:
         "revision": row.revision,
         "is_enabled": is_enabled,
         "mount_point": row.mount_point or "",
+        "all_tenants": not row.mount_point and row.all_tenants is not False,
         "client_id_prefix": row.client_id_prefix or "",
         "limits": Limits(row.max_connections, row.publish_rate, row.max_subscriptions),
     }
@@ -116,6 +117,7 @@ def columns(credentials: Credentials, revision: int) -> dict[str, Any]:
         "publish_rate": credentials.limits.publish_rate,
         "max_subscriptions": credentials.limits.subscriptions,
         "mount_point": credentials.mount_point or None,
+        "all_tenants": credentials.all_tenants,
         "client_id_prefix": credentials.client_id_prefix or None,
     }
     is_confined = credentials.mount_point or credentials.client_id_prefix

@@ -5,6 +5,7 @@ IdentityError
 ├── DatabaseUnavailableError               the database is unreachable or rejected the request
 ├── InvalidError (also a ValueError)       invalid input, such as a pattern, name or address
 ├── EntryExistsError                       an entry with that name, or for that client, exists
+├── ChangedMeanwhileError                  the entry has changed since the caller read it
 ├── EntryNotFoundError                     the entry does not exist
 └── LastAdministratorError                 the change would leave no administrator
 
@@ -35,6 +36,10 @@ class InvalidError(IdentityError, ValueError):
 
 class EntryExistsError(IdentityError):
     """A conflicting entry exists."""
+
+
+class ChangedMeanwhileError(IdentityError):
+    """The change would overwrite one that the caller has not seen."""
 
 
 class EntryNotFoundError(IdentityError):

@@ -58,6 +58,8 @@ class CredentialsRow(Model):
     max_subscriptions: Mapped[int | None]
     mount_point: Mapped[str | None] = mapped_column(KEY, index=True)
     client_id_prefix: Mapped[str | None]
+    all_tenants: Mapped[bool | None]
+    """Null in a row from before this column, when having no mount point meant all tenants. Such a row keeps that."""
 
 
 class UserRow(Model):
@@ -116,17 +118,18 @@ class BlockedRow(Model):
 
     __tablename__ = "blocked_client"
     entry_key: Mapped[str] = mapped_column(KEY, primary_key=True)
-    """Hash of `subject`, `value` and `is_pattern`."""
+    """Hash of `subject`, `value`, `is_pattern`, and `mount_point` unless that is null."""
     subject: Mapped[str]
     value: Mapped[str]
     is_pattern: Mapped[bool]
     reason: Mapped[str]
     expires_at: Mapped[int | None]
     created_at: Mapped[int]
+    mount_point: Mapped[str | None] = mapped_column(KEY)
 
 
 class UnauthorizedRow(Model):
-    """Recently rejected clients; one row per client id."""
+    """Recently rejected clients; one row per client id, as the cluster names it."""
 
     __tablename__ = "unauthorized_client"
     client_key: Mapped[str] = mapped_column(KEY, primary_key=True)

@@ -1,10 +1,31 @@
-"""Keeps mount points apart. If one lay inside another, the outer tenant would own the inner one's topics (I29)."""
+"""Keeps mount points apart. If one lay inside another, the outer tenant would own the inner one's topics (I29).
+
+Two that differ only in case are one customer's name typed twice, which would split its devices over two tenants.
+"""
 
 from collections.abc import Iterable, Iterator
 
 from identity.errors import InvalidError
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.mount_points import parse_mount_point
+
+NO_TENANT_NAMED = "neither a mount point nor all tenants, although the cluster has tenants"
+"""Completes "… names", in the reason why a login is refused."""
+
+
+def refused_from_now_on(count: int) -> str:
+    """The warning for whoever adds a tenant, about stored credentials that say nothing about tenants."""
+    return (
+        f"{count:,} stored credentials name neither a mount point nor all tenants, so their clients are now "
+        "refused: choose one with `sluicemq credentials confine`"
+    )
+
+
+def twin_refusal(name: str, twin: str) -> str:
+    """Why a new mount point is refused beside one that differs only in case."""
+    return (
+        f"the mount point {name!r} differs from {twin!r} only in case: write {twin!r}, or choose another name"
+    )
 
 
 def typed_mount_point(text: str | None) -> str:
@@ -22,16 +43,26 @@ class MountPoints:
         self._names: set[str] = set()
         self._inside: dict[str, str] = {}
         """For each topic above a mount point, one that lies under it."""
+        self._by_folded: dict[str, str] = {}
         for name in names:
             self.add(name)
+
+    def __len__(self) -> int:
+        return len(self._names)
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._names
 
     def add(self, name: str) -> None:
         """Add one, without a check."""
         self._names.add(name)
+        self._by_folded[name.casefold()] = name
         self._inside.update(dict.fromkeys(_parents(name), name))
 
     def check(self, name: str) -> None:
-        """Raise `InvalidError` if a mount point lies inside another one, or around it."""
+        """Raise `InvalidError` if a mount point lies inside another one or around it, or is a new twin of one."""
+        if name not in self._names and (twin := self._by_folded.get(name.casefold())):
+            raise InvalidError(twin_refusal(name, twin))
         for parent in _parents(name):
             if parent in self._names:
                 raise InvalidError(f"the mount point {name!r} lies inside {parent!r}: choose one beside it")

@@ -25,6 +25,8 @@ class ProviderChoices:
     """The enabled providers in order; None leaves this to the environment."""
     settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """Provider → setting → JSON value, including secrets."""
+    revision: int = field(default=0, compare=False)
+    """Of all of them together."""
 
     def of(self, name: str) -> Mapping[str, Any]:
         """The settings of a provider."""

@@ -1,11 +1,12 @@
 """The repository of MQTT credentials, used by providers, the CLI and the API."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from itertools import islice
 from typing import Any
 
-from sqlalchemy import Select, bindparam, delete, exc, insert, select, update
+from sqlalchemy import Select, bindparam, delete, exc, func, insert, select, update
 from sqlalchemy.orm import Session
 
 from identity.answers import Rules
@@ -17,6 +18,7 @@ from identity.credentials import (
     ScramCredentials,
     X509Credentials,
     check_credentials,
+    no_tenant_named,
     public_fields,
 )
 from identity.credentials_row import basic_key, columns, read, scram_key, write
@@ -25,7 +27,9 @@ from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
 from identity.limits import Limits
 from identity.models import CredentialsRow, RevisionRow
 from identity.mount_points import MountPoints
+from identity.mounted_rules import RulesOnMove, with_moved_rules
 from identity.passwords import with_password
+from identity.revisions import check_revision
 
 # Prebuilt and without the ORM: building the statement at each CONNECT would cost more than running it.
 _BASIC = (
@@ -104,6 +108,19 @@ class StoredCredentials:
         with self._database.reading() as session:
             return _mount_points(session)
 
+    def count_without_tenant(self) -> int:
+        """How many name neither a mount point nor all tenants. Once a tenant exists, their clients are refused."""
+        query = (
+            select(func.count()).select_from(CredentialsRow).filter_by(mount_point=None, all_tenants=False)
+        )
+        with self._database.reading() as session:
+            return session.scalars(query).one()
+
+    def check_tenant_is_named(self, credentials: Credentials) -> None:
+        """Raise `InvalidError` if the clients of new credentials would be refused, because they name no tenant."""
+        with self._database.reading() as session:
+            _check_tenant_is_named(session, credentials)
+
     def list(self) -> list[Credentials]:
         """All credentials, sorted by name."""
         return list(self.scan())
@@ -138,19 +155,16 @@ class StoredCredentials:
             EntryExistsError: Credentials with this name, or for this client, exist.
         """
         check_credentials(credentials)
-        with self._database.changing(Group.CREDENTIALS) as (session, revision):
+        with self._changing() as (session, revision):
             added = _insert(session, credentials, revision)
-            _check_apart(session, {credentials.mount_point})
         _record_stored(None, added)
         return added
 
-    def put(
-        self, many: Iterable[Credentials], *, allow_no_password: bool = False, keep: Collection[str] = ()
-    ) -> tuple[int, int]:
+    def put(self, many: Iterable[Credentials], *, allow_no_password: bool = False) -> tuple[int, int]:
         """Add or replace credentials by name, atomically; returns (added, replaced).
 
         Basic credentials without a password keep the stored one. If there is none, they would accept any password,
-        which requires `allow_no_password`. The fields that `keep` names keep their stored values too.
+        which requires `allow_no_password`.
 
         Raises:
             InvalidError: An entry is invalid.
@@ -160,30 +174,57 @@ class StoredCredentials:
         for credentials in ready:
             check_credentials(credentials)
         changes = []
-        with self._database.changing(Group.CREDENTIALS) as (session, revision):
+        with self._changing() as (session, revision):
             for credentials in ready:
                 row = session.scalars(_named(credentials.name)).one_or_none()
                 stored = None if row is None else read(row)
                 kept = _with_password_of(stored, credentials)
-                if stored is not None:
-                    kept = replace(kept, **{field: getattr(stored, field) for field in keep})
                 changes.append((stored, kept))
-                if (
-                    isinstance(kept, BasicCredentials)
-                    and kept.password_hash is None
-                    and not allow_no_password
-                ):
-                    raise InvalidError(f"the credentials {kept.name!r} have no password: give them one")
+                if not allow_no_password:
+                    _check_has_password(kept)
                 if row is None:
                     _insert(session, kept, revision)
                 else:
                     write(row, kept, revision)
                     _flush(session, kept.name)
-            _check_apart(session, {after.mount_point for _, after in changes})
         for before, after in changes:
             _record_stored(before, after)
         added = sum(before is None for before, _ in changes)
         return added, len(ready) - added
+
+    def save(
+        self,
+        name: str,
+        change: Callable[[Credentials | None], Credentials],
+        *,
+        allow_no_password: bool = False,
+        read_revision: int | None = None,
+    ) -> Credentials:
+        """Store what `change` makes of the credentials of this name, or of None. The password is as for `put`.
+
+        Raises:
+            InvalidError: The result is invalid, or names no tenant although there are some.
+            EntryExistsError: Its client has credentials under another name.
+            ChangedMeanwhileError: `read_revision` is no longer theirs.
+        """
+        with self._changing() as (session, revision):
+            row = session.scalars(_named(name)).one_or_none()
+            stored = None if row is None else read(row)
+            check_revision(
+                read_revision, None if stored is None else stored.revision, f"the credentials {name!r}"
+            )
+            saved = _with_password_of(stored, change(stored))
+            check_credentials(saved)
+            _check_tenant_is_named(session, saved)
+            if not allow_no_password:
+                _check_has_password(saved)
+            row = row or CredentialsRow()
+            write(row, saved, revision)
+            session.add(row)
+            _flush(session, name)
+            saved = read(row)
+        _record_stored(stored, saved)
+        return saved
 
     def put_if_unchanged(self, many: Iterable[Credentials], expected: Mapping[str, Credentials]) -> None:
         """Store validated credentials in bulk, all or none. `expected` is what the caller read earlier, by name.
@@ -194,15 +235,12 @@ class StoredCredentials:
             EntryExistsError: A change since then conflicts with them.
         """
         remaining = iter(many)
-        mount_points: set[str] = set()
-        with self._database.changing(Group.CREDENTIALS) as (session, revision):
+        with self._changing() as (session, revision):
             try:
                 while batch := list(islice(remaining, BATCH_ROWS)):
                     _write_batch(session, batch, expected, revision)
-                    mount_points.update(credentials.mount_point for credentials in batch)
             except exc.IntegrityError:
                 raise _changed_meanwhile() from None
-            _check_apart(session, mount_points)
 
     def remove(self, name: str) -> None:
         """Remove credentials by name.
@@ -215,31 +253,56 @@ class StoredCredentials:
                 raise _not_found(name)
         record_change(f"Removed the credentials {name}", name=name)
 
-    def change_rules(self, changes: Mapping[str, Callable[[Rules], Rules]]) -> dict[str, Credentials]:
+    def change_rules(
+        self, changes: Mapping[str, Callable[[Rules], Rules]], read_revision: int | None = None
+    ) -> dict[str, Credentials]:
         """Atomically change the rules of the named credentials, and return the updated credentials.
 
         Raises:
             InvalidError: The new rules are invalid.
             EntryNotFoundError: A name is unknown.
+            ChangedMeanwhileError: `read_revision` is no longer theirs.
         """
         changed = self._change(
-            changes, lambda stored: replace(stored, rules=changes[stored.name](stored.rules))
+            changes, lambda stored: replace(stored, rules=changes[stored.name](stored.rules)), read_revision
         )
         for name, credentials in changed.items():
             record_change(f"Changed the rules of the credentials {name}", name=name, rules=credentials.rules)
         return changed
 
-    def change_limits(self, name: str, change: Callable[[Limits], Limits]) -> Credentials:
+    def change_limits(
+        self, name: str, change: Callable[[Limits], Limits], read_revision: int | None = None
+    ) -> Credentials:
         """Change only the limits. Raises as `change_rules`."""
-        changed = self._change([name], lambda stored: replace(stored, limits=change(stored.limits)))[name]
+        changed = self._change(
+            [name], lambda stored: replace(stored, limits=change(stored.limits)), read_revision
+        )[name]
         record_change(f"Changed the limits of the credentials {name}", name=name, limits=changed.limits)
         return changed
 
-    def confine(self, name: str, mount_point: str | None, client_id_prefix: str | None) -> Credentials:
-        """Change only these two. None keeps one, and an empty text removes it. Raises as `change_rules`."""
-        given: dict[str, Any] = {"mount_point": mount_point, "client_id_prefix": client_id_prefix}
-        fields = {field: value for field, value in given.items() if value is not None}
-        changed = self._change([name], lambda stored: replace(stored, **fields))[name]
+    def confine(
+        self,
+        name: str,
+        mount_point: str | None,
+        client_id_prefix: str | None,
+        *,
+        all_tenants: bool = False,
+        rules_on_move: RulesOnMove | None = None,
+    ) -> Credentials:
+        """Change the tenant or the client id prefix. None keeps one, and an empty text removes it.
+
+        Raises as `change_rules` and `with_moved_rules`.
+        """
+        fields: dict[str, Any] = {} if client_id_prefix is None else {"client_id_prefix": client_id_prefix}
+        if mount_point is not None or all_tenants:
+            fields |= {"mount_point": mount_point or "", "all_tenants": all_tenants}
+        if mount_point == "" and not all_tenants and self.mount_points():
+            raise no_tenant_named(name)
+        changed = self._change(
+            [name], lambda stored: with_moved_rules(stored, replace(stored, **fields), rules_on_move)
+        )[name]
+        if rules_on_move is RulesOnMove.TRANSLATE:
+            fields["rules"] = changed.rules
         record_change(
             f"Changed the mount point or client id prefix of the credentials {name}", name=name, **fields
         )
@@ -266,19 +329,35 @@ class StoredCredentials:
         record_change(f"Changed the password of the credentials {name}", name=name)
 
     def _change(
-        self, names: Iterable[str], change: Callable[[Credentials], Credentials]
+        self,
+        names: Iterable[str],
+        change: Callable[[Credentials], Credentials],
+        read_revision: int | None = None,
     ) -> dict[str, Credentials]:
         changed: dict[str, Credentials] = {}
-        with self._database.changing(Group.CREDENTIALS) as (session, revision):
+        with self._changing() as (session, revision):
             for name in names:
                 row = session.scalars(_named(name)).one_or_none()
                 if row is None:
                     raise _not_found(name)
+                check_revision(read_revision, row.revision, f"the credentials {name!r}")
                 changed[name] = replace(change(read(row)), revision=revision)
                 check_credentials(changed[name])
                 write(row, changed[name], revision)
-            _check_apart(session, {credentials.mount_point for credentials in changed.values()})
         return changed
+
+    @contextmanager
+    def _changing(self) -> Iterator[tuple[Session, int]]:
+        """A change that keeps mount points apart. It holds the lock that every other change needs."""
+        with self._database.changing(Group.CREDENTIALS) as (session, revision):
+            before = set(_mount_points(session))
+            yield session, revision
+            session.flush()
+            after = set(_mount_points(session))
+            accepted = MountPoints(after & before)
+            for name in sorted(after - before):
+                accepted.check(name)
+                accepted.add(name)
 
 
 def _mount_points(session: Session) -> list[str]:
@@ -286,13 +365,14 @@ def _mount_points(session: Session) -> list[str]:
     return sorted(filter(None, session.scalars(query)))
 
 
-def _check_apart(session: Session, written: set[str]) -> None:
-    """Within the change's transaction, which holds the lock that every other change needs."""
-    if names := written - {""}:
-        session.flush()
-        stored = MountPoints(_mount_points(session))
-        for name in sorted(names):
-            stored.check(name)
+def _check_tenant_is_named(session: Session, credentials: Credentials) -> None:
+    if not credentials.names_tenants and _mount_points(session):
+        raise no_tenant_named(credentials.name)
+
+
+def _check_has_password(credentials: Credentials) -> None:
+    if isinstance(credentials, BasicCredentials) and credentials.password_hash is None:
+        raise InvalidError(f"the credentials {credentials.name!r} have no password: give them one")
 
 
 def _secrets(credentials: Credentials) -> dict[str, Any]:

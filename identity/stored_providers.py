@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from sqlalchemy import delete, select
@@ -10,7 +11,7 @@ from sqlalchemy.orm import Session
 from identity.changes import record_change
 from identity.database import Database, Group
 from identity.errors import EntryNotFoundError
-from identity.models import AuthenticationRow
+from identity.models import AuthenticationRow, RevisionRow
 from identity.provider_choices import (
     ProviderChoices,
     check_choices,
@@ -18,6 +19,7 @@ from identity.provider_choices import (
     provider_settings,
     secrets_of,
 )
+from identity.revisions import check_revision
 from identity.stored_credentials import StoredCredentials
 
 _ORDER = "order"
@@ -38,21 +40,27 @@ class StoredProviders:
         with self._database.reading() as session:
             return _read(session)
 
-    def put_order(self, names: Sequence[str] | None) -> ProviderChoices:
+    def put_order(self, names: Sequence[str] | None, read_revision: int | None = None) -> ProviderChoices:
         """Store the enabled providers in order; None leaves this to the environment.
 
         Raises:
             InvalidError: A provider is unknown or cannot work with its stored settings.
+            ChangedMeanwhileError: `read_revision` is no longer the current one.
         """
         order = None if names is None else tuple(names)
-        return self._change(lambda before: ProviderChoices(order, before.settings))
+        return self._change(
+            lambda before: ProviderChoices(order, before.settings), read_revision=read_revision
+        )
 
-    def put_settings(self, name: str, values: Mapping[str, Any]) -> ProviderChoices:
+    def put_settings(
+        self, name: str, values: Mapping[str, Any], read_revision: int | None = None
+    ) -> ProviderChoices:
         """Replace a provider's stored settings.
 
         Args:
             name: The provider.
             values: JSON values by setting. An omitted secret is kept; None deletes it.
+            read_revision: As for `put_order`.
 
         Raises:
             InvalidError: The settings are invalid.
@@ -65,7 +73,7 @@ class StoredProviders:
             merged = {setting: value for setting, value in (kept | dict(values)).items() if value is not None}
             return ProviderChoices(before.order, {**before.settings, name: merged})
 
-        return self._change(changed, name)
+        return self._change(changed, name, read_revision=read_revision)
 
     def remove_settings(self, name: str) -> ProviderChoices:
         """Delete a provider's stored settings.
@@ -84,10 +92,16 @@ class StoredProviders:
 
         return self._change(changed)
 
-    def _change(self, change: Callable[[ProviderChoices], ProviderChoices], *also: str) -> ProviderChoices:
-        with self._database.changing(Group.AUTHENTICATION) as (session, _):
+    def _change(
+        self,
+        change: Callable[[ProviderChoices], ProviderChoices],
+        *also: str,
+        read_revision: int | None = None,
+    ) -> ProviderChoices:
+        with self._database.changing(Group.AUTHENTICATION) as (session, revision):
             before = _read(session)
-            choices = change(before)
+            check_revision(read_revision, revision - 1, "the authentication settings")
+            choices = replace(change(before), revision=revision)
             check_choices(choices, self._lookup, also)
             session.execute(delete(AuthenticationRow))
             parts: dict[str, Any] = {name: dict(values) for name, values in choices.settings.items()}
@@ -118,5 +132,9 @@ def _record_differences(before: ProviderChoices, after: ProviderChoices) -> None
 
 def _read(session: Session) -> ProviderChoices:
     parts = {row.part: json.loads(row.value) for row in session.scalars(select(AuthenticationRow))}
+    revision = session.scalars(
+        select(RevisionRow.revision).filter_by(table_group=Group.AUTHENTICATION.value)
+    ).one()
     order = parts.pop(_ORDER, None)
-    return ProviderChoices(None if order is None else tuple(order), parts)
+    parts.get("jwt", {}).pop("must_mount", None)  # databases and backups still have this former setting
+    return ProviderChoices(None if order is None else tuple(order), parts, revision)

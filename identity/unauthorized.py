@@ -1,4 +1,4 @@
-"""The list of recently rejected clients, with one row per client id.
+"""The list of recently rejected clients, with one row per client id as the cluster names it, so one for each tenant.
 
 Unauthenticated clients control its content and growth, so values are truncated and only the newest rows are kept.
 """

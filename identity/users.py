@@ -11,6 +11,7 @@ from identity.database import Database, Group
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError, LastAdministratorError
 from identity.models import LoginRow, UserCredentialsRow, UserRow
 from identity.passwords import hash_password, is_password, verify_dummy_hash
+from identity.revisions import check_revision, revision_of
 from identity.roles import UserRole
 
 MIN_PASSWORD = 8
@@ -25,6 +26,11 @@ class User:
     created_at_ms: int
     """Epoch milliseconds."""
     role: UserRole
+
+    @property
+    def revision(self) -> int:
+        """Changes with the role."""
+        return revision_of(self.role.value, self.created_at_ms)
 
 
 class Users:
@@ -90,7 +96,7 @@ class Users:
             session.execute(delete(LoginRow).where(LoginRow.user_id == user_id))
         record_change(f"Changed the password of the user {name}", name=name)
 
-    def set_role(self, name: str, role: UserRole) -> None:
+    def set_role(self, name: str, role: UserRole, read_revision: int | None = None) -> None:
         """Change a user's role, effective from the next request.
 
         Raises:
@@ -101,6 +107,7 @@ class Users:
             row = session.scalars(select(UserRow).filter_by(name=name)).one_or_none()
             if row is None:
                 raise _not_found(name)
+            check_revision(read_revision, _user(row).revision, f"the rights of {name!r}")
             earlier = row.role
             row.role = role
             session.flush()

@@ -1,8 +1,9 @@
 """API models for credentials. Responses never contain secrets."""
 
+from dataclasses import replace
 from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, SecretStr, StrictInt
+from pydantic import BaseModel, ConfigDict, Field, SecretStr, StrictBool, StrictInt
 
 from identity.answers import ClientType, Rules
 from identity.credentials import (
@@ -14,6 +15,7 @@ from identity.credentials import (
 )
 from identity.limits import Limits
 from identity.mount_points import typed_mount_point
+from identity.mounted_rules import RulesOnMove
 from identity.passwords import hash_password, scram_verifiers
 from identity.rules import syntax_warnings
 
@@ -37,6 +39,11 @@ class RulesModel(BaseModel):
             None if self.publish is None else tuple(self.publish),
             None if self.subscribe is None else tuple(self.subscribe),
         )
+
+    def over(self, stored: Rules) -> Rules:
+        """The rules after a request with these. A list that it omits is kept."""
+        given = self.rules()
+        return replace(stored, **{action: getattr(given, action) for action in self.model_fields_set})
 
 
 class LimitsModel(BaseModel):
@@ -65,6 +72,8 @@ class EnabledModel(BaseModel):
 
 
 class _Given(BaseModel):
+    """In a change of stored credentials, every omitted field is kept."""
+
     model_config = ConfigDict(extra="forbid")
 
     name: str
@@ -75,15 +84,27 @@ class _Given(BaseModel):
     limits: LimitsModel | None = None
     """If omitted, the stored limits are kept."""
     mount_point: str | None = None
-    """The tenant of its clients. If omitted, the stored one is kept; null removes it."""
+    """The tenant of its clients. Once a tenant exists, credentials need this or `all_tenants`."""
+    all_tenants: StrictBool = False
     client_id_prefix: str | None = None
-    """With which the ids of its clients must begin. Omitted and null are as for `mount_point`."""
+    """With which the ids of its clients must begin; null for any."""
+    rules_on_move: RulesOnMove | None = None
+    """Required if a change of the mount point would change the meaning of stored rules."""
 
-    def omitted(self) -> list[str]:
-        """The fields of stored credentials that keep their values."""
-        nullable = ("is_enabled", self.enabled), ("limits", self.limits)
-        unset = (name for name in ("mount_point", "client_id_prefix") if name not in self.model_fields_set)
-        return [*(name for name, value in nullable if value is None), *unset]
+    def over(self, stored: Credentials, given: Credentials) -> Credentials:
+        """The credentials after this request; `given` is its `credentials()`."""
+        kept = {"client_type", "mount_point", "all_tenants", "client_id_prefix"}
+        if stored.kind == given.kind:
+            kept |= {"client_id", "username", "is_pattern"} & type(self).model_fields.keys()
+        kept -= self.model_fields_set
+        if given.names_tenants:  # choosing one of the two gives up the other
+            kept -= {"mount_point", "all_tenants"}
+        kept.update(
+            name for name, value in (("is_enabled", self.enabled), ("limits", self.limits)) if value is None
+        )
+        return replace(
+            given, rules=self.rules.over(stored.rules), **{name: getattr(stored, name) for name in kept}
+        )
 
     def _common(self) -> dict[str, Any]:
         return {
@@ -93,6 +114,7 @@ class _Given(BaseModel):
             "is_enabled": self.enabled is not False,
             "limits": (self.limits or LimitsModel()).limits(),
             "mount_point": typed_mount_point(self.mount_point),
+            "all_tenants": self.all_tenants,
             "client_id_prefix": self.client_id_prefix or "",
         }
 
@@ -169,7 +191,10 @@ class CredentialsModel(BaseModel):
     enabled: bool
     limits: LimitsModel
     mount_point: str | None = None
+    all_tenants: bool
     client_id_prefix: str | None = None
+    revision: int
+    """Changes with them. Send it with a change, so that you overwrite nobody else's."""
     warnings: list[str]
     """RE2 patterns that look like MQTT filters."""
 
@@ -177,7 +202,8 @@ class CredentialsModel(BaseModel):
     def of(cls, credentials: Credentials) -> CredentialsModel:
         """Convert stored credentials."""
         return cls.model_validate(
-            public_fields(credentials) | {"warnings": syntax_warnings(credentials.rules)}
+            public_fields(credentials)
+            | {"warnings": syntax_warnings(credentials.rules), "revision": credentials.revision}
         )
 
     def contains(self, text: str) -> bool:

@@ -20,6 +20,7 @@ from admin.clients.errors import (
 from admin.errors import AdminError, KafkaUnavailableError, NotConfiguredError
 from configuration.json_syntax import describe_json_error
 from identity.errors import (
+    ChangedMeanwhileError,
     DatabaseUnavailableError,
     EntryExistsError,
     EntryNotFoundError,
@@ -39,6 +40,7 @@ _RETRY_SOON = {"Retry-After": "1"}
 _STATUS: tuple[tuple[type[Exception], HTTPStatus], ...] = (
     (EntryNotFoundError, HTTPStatus.NOT_FOUND),
     (EntryExistsError, HTTPStatus.CONFLICT),
+    (ChangedMeanwhileError, HTTPStatus.CONFLICT),
     (LastAdministratorError, HTTPStatus.CONFLICT),
     (InvalidError, HTTPStatus.UNPROCESSABLE_ENTITY),
     (DatabaseUnavailableError, HTTPStatus.SERVICE_UNAVAILABLE),

@@ -12,6 +12,7 @@ from admin.cli.console import notify
 from admin.cli.identity_database import DatabaseUrl, identity_database, plain_errors
 from admin.cli.imports import CsvFile, DryRun, IgnoredColumns, import_lines, print_report
 from admin.cli.listing import AsJson, Limit, Listing, Search
+from admin.cli.tenant_options import tenant_choice
 from admin.errors import UsageError
 from contracts.wall_clock import epoch_ms
 from identity.block_list import Block, Subject, default_subject
@@ -28,6 +29,10 @@ Value = Annotated[
 ]
 By = Annotated[Subject | None, typer.Option(help="The client attribute to match.", show_default="client-id")]
 IsPattern = Annotated[bool, typer.Option("--pattern", help="Treat the value as an RE2 pattern (full match).")]
+Tenant = Annotated[
+    str | None, typer.Option("--mount-point", help="Only this tenant's clients.", show_default="every client")
+]
+Outside = Annotated[bool, typer.Option("--outside-tenants", help="Only clients without a mount point.")]
 
 
 @app.command("list")
@@ -41,7 +46,7 @@ def list_blocked(
         expires = point_in_time(block.expires_at_ms)
         if block.is_over(now_ms):
             expires.append(" (expired)")
-        texts = (block.subject, block.value, "yes" if block.is_pattern else "")
+        texts = (block.subject, block.value + block.scope, "yes" if block.is_pattern else "")
         return *map(plain, texts), expires, plain(block.reason)
 
     listing = Listing(
@@ -60,6 +65,8 @@ def add(
     database: DatabaseUrl,
     by: By = None,
     pattern: IsPattern = False,
+    mount_point: Tenant = None,
+    outside_tenants: Outside = False,
     reason: Annotated[str, typer.Option(help="A note for operators.")] = "",
     duration: Annotated[
         str | None, typer.Option("--for", help="Duration: 90s, 30m, 12h, 7d.", show_default="permanent")
@@ -74,17 +81,19 @@ def add(
         by = by or default_subject(value, "give --by address or --by client-id")
     if duration is not None:
         expires_at = int((time.time() + _seconds(duration)) * 1000)
-    block = Block(by, value, pattern, reason, expires_at)
+    block = Block(by, value, pattern, reason, expires_at, _scope(mount_point, outside_tenants))
     with identity_database(database) as stored:
         stored.blocked.put([block])
-    notify(f"Blocked {value}", *(f"Warning: {warning}" for warning in block.warnings(epoch_ms())))
+    notify(
+        f"Blocked {value}{block.scope}", *(f"Warning: {warning}" for warning in block.warnings(epoch_ms()))
+    )
 
 
 @app.command("import")
 def import_blocked(
     file: CsvFile, database: DatabaseUrl, ignored_columns: IgnoredColumns = None, dry_run: DryRun = False
 ) -> None:
-    """Add blocks from a CSV file (by, value, pattern, reason, expires at), all or nothing."""
+    """Add blocks from a CSV file (by, value, pattern, reason, expires at, mount point), all or nothing."""
     with identity_database(database) as stored:
         report = import_blocks(
             stored.blocked, import_lines(file), dry_run=dry_run, ignored_columns=ignored_columns or ()
@@ -93,11 +102,19 @@ def import_blocked(
 
 
 @app.command()
-def remove(value: Value, database: DatabaseUrl, by: By = None, pattern: IsPattern = False) -> None:
+def remove(
+    value: Value,
+    database: DatabaseUrl,
+    by: By = None,
+    pattern: IsPattern = False,
+    mount_point: Tenant = None,
+    outside_tenants: Outside = False,
+) -> None:
     """Unblock a client."""
+    block = Block(by or Subject.CLIENT_ID, value, pattern, mount_point=_scope(mount_point, outside_tenants))
     with identity_database(database) as stored:
-        stored.blocked.remove(Block(by or Subject.CLIENT_ID, value, pattern))
-    notify(f"Unblocked {value}")
+        stored.blocked.remove(block)
+    notify(f"Unblocked {value}{block.scope}")
 
 
 @app.command()
@@ -105,6 +122,12 @@ def tidy(database: DatabaseUrl) -> None:
     """Remove expired blocks."""
     with identity_database(database) as stored:
         notify(f"Removed {stored.blocked.drop_expired()}")
+
+
+def _scope(mount_point: str | None, outside_tenants: bool) -> str | None:
+    if outside_tenants and mount_point is not None:
+        raise UsageError("--mount-point and --outside-tenants are mutually exclusive: give one of them.")
+    return "" if outside_tenants else tenant_choice(mount_point, False).mount_point or None
 
 
 def _seconds(duration: str) -> int:

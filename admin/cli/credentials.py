@@ -10,9 +10,10 @@ from rich.text import Text
 from admin.cli import credentials_files
 from admin.cli.cells import both_lists, plain
 from admin.cli.console import notify, out
-from admin.cli.identity_database import DatabaseUrl, identity_database, plain_errors
+from admin.cli.identity_database import DatabaseUrl, Repositories, identity_database, plain_errors
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.secret_input import PasswordStdin, read_password
+from admin.cli.tenant_options import AllTenants, MountPoint, tenant_choice
 from admin.errors import UsageError
 from identity.answers import ClientType, Rules
 from identity.credentials import (
@@ -26,9 +27,11 @@ from identity.credentials import (
 )
 from identity.filter_rules import FILTER
 from identity.limits import with_typed_limits
-from identity.mount_points import typed_mount_point
+from identity.mount_points import refused_from_now_on, typed_mount_point
+from identity.mounted_rules import RulesOnMove
 from identity.patterns import CLIENT_ID
 from identity.rules import syntax_warnings
+from identity.tenant_choice import TenantChoice
 
 app = typer.Typer(
     help="List, add, import, export, limit, disable and remove credentials of MQTT clients.",
@@ -59,10 +62,6 @@ SubscribeFilter = Annotated[
 ]
 NoPublish = Annotated[bool, typer.Option("--no-publish", help="Deny all publishes.")]
 NoSubscribe = Annotated[bool, typer.Option("--no-subscribe", help="Deny all subscriptions.")]
-MountPoint = Annotated[
-    str | None,
-    typer.Option(help="Make their clients a tenant, with topics under this prefix and ids of its own."),
-]
 ClientIdPrefix = Annotated[str | None, typer.Option(help="Reject client ids that do not begin with this.")]
 
 
@@ -95,6 +94,9 @@ def show(name: Name, database: DatabaseUrl) -> None:
     table.add_row("authentication", _authentication_method(credentials))
     table.add_row("publish", publish)
     table.add_row("subscribe", subscribe)
+    table.add_row(
+        "tenant", plain("all tenants" if credentials.all_tenants else credentials.mount_point or "not chosen")
+    )
     table.add_row("state", "enabled" if credentials.is_enabled else "disabled")
     table.add_row("limits", "\n".join(credentials.limits.described()) or "none of their own")
     out.print(table)
@@ -119,6 +121,7 @@ def add(
     ] = False,
     password_stdin: PasswordStdin = False,
     mount_point: MountPoint = None,
+    all_tenants: AllTenants = False,
     client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for a client id, a user name or both. Prompts for the password."""
@@ -132,7 +135,7 @@ def add(
     credentials = BasicCredentials(
         name=name, client_type=client_type, rules=rules, client_id=client_id, username=username
     )
-    credentials = _confined(credentials, mount_point, client_id_prefix)
+    credentials = _confined(credentials, tenant_choice(mount_point, all_tenants), client_id_prefix)
     with plain_errors():
         check_credentials(credentials)  # fail before prompting for a password
         if not no_password:
@@ -160,6 +163,7 @@ def add_x509(
     no_publish: NoPublish = False,
     no_subscribe: NoSubscribe = False,
     mount_point: MountPoint = None,
+    all_tenants: AllTenants = False,
     client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for clients with a certificate."""
@@ -169,7 +173,7 @@ def add_x509(
     credentials = X509Credentials(
         name=name, client_type=client_type, rules=rules, common_name=common_name, is_pattern=pattern
     )
-    _add(database, _confined(credentials, mount_point, client_id_prefix))
+    _add(database, _confined(credentials, tenant_choice(mount_point, all_tenants), client_id_prefix))
 
 
 @app.command("add-scram")
@@ -186,6 +190,7 @@ def add_scram(
     no_subscribe: NoSubscribe = False,
     password_stdin: PasswordStdin = False,
     mount_point: MountPoint = None,
+    all_tenants: AllTenants = False,
     client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for SCRAM-SHA-256 and SCRAM-SHA-512 (MQTT 5). Prompts for the password."""
@@ -199,7 +204,7 @@ def add_scram(
     credentials = ScramCredentials(
         name=name, client_type=client_type, rules=rules, username=username, verifiers=verifiers
     )
-    _add(database, _confined(credentials, mount_point, client_id_prefix))
+    _add(database, _confined(credentials, tenant_choice(mount_point, all_tenants), client_id_prefix))
 
 
 @app.command()
@@ -255,22 +260,37 @@ def change_limits(
 
 @app.command()
 def confine(
-    name: Name, database: DatabaseUrl, mount_point: MountPoint = None, client_id_prefix: ClientIdPrefix = None
+    name: Name,
+    database: DatabaseUrl,
+    mount_point: MountPoint = None,
+    all_tenants: AllTenants = False,
+    client_id_prefix: ClientIdPrefix = None,
+    rules: Annotated[
+        RulesOnMove | None,
+        typer.Option(
+            help="Required if rules would change their meaning: translate them, so that they name the same topics"
+            " of the cluster, or keep their text."
+        ),
+    ] = None,
 ) -> None:
-    """Change the mount point or the client id prefix. The value '' removes one.
+    """Change the tenant, or the client id prefix, which the value '' removes.
 
     Clients that it concerns are disconnected. Under another mount point they get new sessions, and the old ones stay
     where they are until they expire.
     """
-    if mount_point is None and client_id_prefix is None:
-        raise UsageError("Give --mount-point or --client-id-prefix.")
+    if mount_point is None and client_id_prefix is None and not all_tenants:
+        raise UsageError("Give --mount-point, --all-tenants or --client-id-prefix.")
     with identity_database(database) as stored:
         changed = stored.credentials.confine(
-            name, mount_point and typed_mount_point(mount_point), client_id_prefix
+            name,
+            mount_point and typed_mount_point(mount_point),
+            client_id_prefix,
+            all_tenants=all_tenants,
+            rules_on_move=rules,
         )
-    notify(
-        f"{name}: mount point {changed.mount_point or 'none'}; client id prefix {changed.client_id_prefix or 'none'}"
-    )
+        tenant = "all tenants" if changed.all_tenants else f"mount point {changed.mount_point or 'none'}"
+        notify(f"{name}: {tenant}; client id prefix {changed.client_id_prefix or 'none'}")
+        _warn_about_refused(stored, changed)
 
 
 app.command("import")(credentials_files.import_csv)
@@ -294,20 +314,28 @@ def _rules(patterns: list[str] | None, filters: list[str] | None, nothing: bool)
 
 
 def _confined[Kind: (BasicCredentials, X509Credentials, ScramCredentials)](
-    credentials: Kind, mount_point: str | None, client_id_prefix: str | None
+    credentials: Kind, tenant: TenantChoice, client_id_prefix: str | None
 ) -> Kind:
-    if mount_point == "":  # as from an unset shell variable; such clients would see all tenants
-        raise UsageError("The mount point is empty: give a name, or omit --mount-point.")
-    with plain_errors():
-        name = typed_mount_point(mount_point)
-    return replace(credentials, mount_point=name, client_id_prefix=client_id_prefix or "")
+    return replace(
+        credentials,
+        mount_point=tenant.mount_point,
+        all_tenants=tenant.all_tenants,
+        client_id_prefix=client_id_prefix or "",
+    )
 
 
 def _add(database: str, credentials: Credentials) -> None:
     with identity_database(database) as stored:
+        stored.credentials.check_tenant_is_named(credentials)
         stored.credentials.add(credentials)
-    notify(f"Added {credentials.name}")
+        notify(f"Added {credentials.name}")
+        _warn_about_refused(stored, credentials)
     _warn_about_rules(credentials)
+
+
+def _warn_about_refused(stored: Repositories, changed: Credentials) -> None:
+    if changed.mount_point and (count := stored.credentials.count_without_tenant()):
+        notify(f"Warning: {refused_from_now_on(count)}.")
 
 
 def _warn_about_rules(credentials: Credentials) -> None:

@@ -20,6 +20,7 @@ from admin.cli.imports import (
     import_lines,
     print_report,
 )
+from admin.cli.tenant_options import AllTenants, tenant_choice
 from admin.errors import AdminError
 from identity.changes import record_change
 
@@ -30,6 +31,8 @@ def import_csv(
     allow_no_password: Annotated[
         bool, typer.Option("--allow-no-password", help="Accept new credentials without a password.")
     ] = False,
+    mount_point: Annotated[str | None, typer.Option(help="The tenant of all rows.")] = None,
+    all_tenants: AllTenants = False,
     ignored_columns: IgnoredColumns = None,
     dry_run: DryRun = False,
 ) -> None:
@@ -47,6 +50,7 @@ def import_csv(
             allow_no_password=allow_no_password,
             dry_run=dry_run,
             ignored_columns=ignored_columns or (),
+            tenant=tenant_choice(mount_point, all_tenants),
             hashing=Hashing.on_all_cores(HashingProgress()),
         )
     print_report(report, f"added {report.added} and replaced {report.replaced}", dry_run=dry_run)
@@ -61,6 +65,13 @@ def import_mosquitto(
         Path | None,
         typer.Option(help="Mosquitto's acl_file; replaces the users' rules.", exists=True, dir_okay=False),
     ] = None,
+    mount_point: Annotated[
+        str | None,
+        typer.Option(
+            help="The listener's mount_point, which becomes the users' tenant. Their rules are translated."
+        ),
+    ] = None,
+    all_tenants: AllTenants = False,
     dry_run: DryRun = False,
 ) -> None:
     """Add or update users from a Mosquitto password file, all or nothing. Devices keep their passwords."""
@@ -69,7 +80,13 @@ def import_mosquitto(
     passwords = import_lines(password_file)
     rules = import_lines(acl) if acl else None
     with identity_database(database) as stored:
-        report = migration.import_mosquitto(stored.credentials, passwords, rules, dry_run=dry_run)
+        report = migration.import_mosquitto(
+            stored.credentials,
+            passwords,
+            rules,
+            dry_run=dry_run,
+            tenant=tenant_choice(mount_point, all_tenants),
+        )
     print_report(report, f"added {report.added} and replaced {report.replaced}", dry_run=dry_run)
 
 

@@ -28,6 +28,7 @@ from admin.tenants import (
     TenantStatus,
     described,
     drops_of_tenant,
+    forget_tenant,
     status_of,
     store_limits,
     tenants_of,
@@ -39,7 +40,7 @@ from kafkaio.settings_log import SettingsLog
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 app = typer.Typer(
-    help="List and limit the tenants, which credentials name by a mount point.", no_args_is_help=True
+    help="List, limit and remove the tenants, which credentials name by a mount point.", no_args_is_help=True
 )
 
 _COLUMNS = ("mount point", "sessions", "connected", "retained", "limits")
@@ -54,7 +55,7 @@ def list_tenants(
     limit: Limit = None,
     as_json: AsJson = False,
 ) -> None:
-    """List the tenants that have sessions, retained messages or limits."""
+    """List the tenants that have had a session, or have retained messages or limits."""
     listing = Listing(
         _COLUMNS, _cells, asdict, "No tenant has connected: see `sluicemq credentials add --help`."
     )
@@ -95,6 +96,26 @@ def change_limits(
         limits = with_typed_limits(log.tenants.limits_of(name), **given)
         store_limits(log, name, limits)
     notify(f"Limits of {name}: {'; '.join(described(limits)) or 'none of its own'}")
+
+
+@app.command()
+def remove(
+    mount_point: Annotated[str, typer.Argument(help="The tenant's mount point.")],
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+) -> None:
+    """Forget a tenant that has no sessions or retained messages left, and its limits. Its credentials stay."""
+    name = tenant_named(mount_point)
+    topics = topic_names(topic_prefix)
+    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
+    with observed(connection, topic_prefix) as (view, states):
+        tenant = next((tenant for tenant in tenants_of(view, states) if tenant.mount_point == name), None)
+    if tenant is None:
+        raise AdminError(f"There is no tenant {name}: see `sluicemq tenants list`.")
+    with plain_errors():
+        forget_tenant(SettingsLog(connection, topics), tenant)
+    notify(f"Removed the tenant {name}")
 
 
 def tenant_named(text: str) -> str:

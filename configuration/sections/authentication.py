@@ -121,8 +121,8 @@ class JwtSection(SignedTokens, ProviderSettings):
     """JSON list of subscribe rules for tokens without any. Unset allows everything, `[]` nothing."""
     mount_point_claim: str = "mount_point"
     """Claim with the mount point."""
-    must_mount: bool = False
-    """Reject tokens without a mount point, whose clients would see all tenants."""
+    all_tenants_claim: str = "all_tenants"
+    """Claim that is true if the client sees all tenants. Once one exists, a token needs this or a mount point."""
 
 
 class SingleSignOnSection(SignedTokens, ProviderSettings):

@@ -87,7 +87,9 @@ class MonitoringService:
             context.node, config.sys_interval, live_nodes, coordinators, retained.view, publishing.publish
         )
         self._switches = TraceSwitches(services, counters)
-        self._tenant_updates = TenantUpdates(context.tenants, services)
+        self._tenant_updates = TenantUpdates(
+            context.tenants, services, lambda: bool(retained.view.tenant_messages)
+        )
         services.on_query(GetCoordinatorStatus, lambda _peer, _query, answer: answer(self.status()))
 
     def start(self) -> None:

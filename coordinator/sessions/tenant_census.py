@@ -1,4 +1,4 @@
-"""Counts each tenant's sessions in the whole cluster, for its limit.
+"""Counts each tenant's sessions in the whole cluster, for its limit, and records that the tenant exists.
 
 An owner knows only its own partitions. So each writes those counts to `tbmq.sys.state`, and reads the others' there.
 It writes before its transaction commits, so that a count is usually known everywhere by the time of the CONNACK.
@@ -49,10 +49,17 @@ class TenantCensus:
                 continue
             tenants = {tenant for tenant, change in sessions.tenant_changes.items() if change}
             sessions.tenant_changes.clear()
+            for tenant in sorted(sessions.by_tenant if is_check_due else tenants):
+                if sessions.by_tenant[tenant] and self._is_new(tenant):
+                    self._write(*tenant_record.encode_seen(tenant, is_seen=True))
             if is_check_due:
                 tenants |= self._wrongly_recorded(partition, sessions)
             for tenant in sorted(tenants):
                 self._write(*tenant_record.encode_sessions(tenant, partition, sessions.by_tenant[tenant]))
+
+    def _is_new(self, tenant: str) -> bool:
+        # A twin is no tenant: its client is being refused.
+        return tenant not in self._tenants.seen and not self._tenants.twin_of(tenant)
 
     def _wrongly_recorded(self, partition: int, sessions: SessionRecords) -> set[str]:
         recorded = self._tenants.sessions.copy()  # the event loop changes it

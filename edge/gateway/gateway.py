@@ -161,7 +161,7 @@ class Edge:
             OSError: An address is unavailable; it is in `filename`.
         """
         if self._access is not None:
-            await self._access.start()
+            await self._access.start(self.context.link)
         announce("LISTENING", {"node": self.context.config.node} | await self.listeners.open())
         self.monitoring.start()
         return self.listeners.tcp

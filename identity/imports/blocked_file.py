@@ -1,4 +1,7 @@
-"""Blocked clients in CSV: `By` (client-id, username, address), `Value`, `Pattern` (true), `Reason`, `Expires at`."""
+"""Blocked clients in CSV: `By` (client-id, username, address), `Value`, `Pattern` (true), `Reason`, `Expires at`.
+
+The column `Mount point` limits a block to one tenant.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from sluicemq.formats.times import iso_time, unix_ms
 if TYPE_CHECKING:
     from identity.blocked import BlockedClients
 
-_COLUMNS = ("by", "value", "pattern", "reason", "expires_at")
+_COLUMNS = ("by", "value", "pattern", "reason", "expires_at", "mount_point")
 
 
 def import_blocks(
@@ -52,7 +55,7 @@ def import_blocks(
 
 
 def _key(block: Block) -> str:
-    return f"{block.subject} {block.is_pattern} {block.value}"
+    return f"{block.subject} {block.is_pattern} {block.mount_point!r} {block.value}"
 
 
 def _end_ms(block: Block) -> float:
@@ -79,4 +82,5 @@ def _block(row: Row) -> Block:
         yes_or_no(row.get("pattern", ""), "pattern"),
         row.get("reason", ""),
         parse_time(expires_at) if expires_at else None,
+        row.get("mount_point") or None,
     )

@@ -28,6 +28,7 @@ _AFTER_HASH = (
     "Max subscriptions",
     "Mount point",
     "Client ID prefix",
+    "All tenants",
 )
 
 
@@ -66,6 +67,7 @@ def _row(credentials: Credentials) -> dict[str, str]:
         "Max subscriptions": str(credentials.limits.subscriptions or ""),
         "Mount point": credentials.mount_point,
         "Client ID prefix": credentials.client_id_prefix,
+        "All tenants": str(credentials.all_tenants).lower(),
     }
     match credentials:
         case BasicCredentials():

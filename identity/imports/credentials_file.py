@@ -26,10 +26,11 @@ from identity.imports.disk_collections import DiskList
 from identity.imports.import_report import ImportReport
 from identity.imports.spreadsheet_cells import unescape_cell
 from identity.limits import NO_LIMITS, with_typed_limits
-from identity.mount_points import typed_mount_point
+from identity.mounted_rules import check_moved_rules
 from identity.passwords import SCRAM_MECHANISMS, check_hash, with_password
 from identity.rules import syntax_warnings
 from identity.stored_credentials import StoredCredentials
+from identity.tenant_choice import NO_CHOICE, TenantChoice
 
 UNRESTRICTED = "*"
 """A patterns cell that allows everything. It is invalid RE2, so it cannot be a pattern."""
@@ -52,6 +53,7 @@ _COLUMNS = (
     "enabled",
     *_LIMIT_COLUMNS,
     "mount_point",
+    "all_tenants",
     "client_id_prefix",
     "description",
 )
@@ -71,8 +73,11 @@ def import_credentials(
     dry_run: bool = False,
     ignored_columns: Collection[str] = (),
     hashing: Hashing | None = None,
+    tenant: TenantChoice = NO_CHOICE,
 ) -> ImportReport:
     """Store all rows of a decoded CSV file, or none. Blocking: each password takes about 25 ms of CPU.
+
+    `tenant` is that of every row; one that names another is invalid.
 
     Raises:
         InvalidError: A line is invalid. The message has its number and no password.
@@ -87,8 +92,12 @@ def import_credentials(
         chain([first], lines), _COLUMNS, "name", batch.report.warnings, ignored_columns
     ):
         with at_line(number):
-            credentials = _merge(row, batch.stored.get(unescape_cell(row["name"])))
-            batch.add(number, credentials, row.get("password", ""))
+            stored = batch.stored.get(unescape_cell(row["name"]))
+            choice = _tenant_choice(row, tenant)
+            credentials = _merge(row, stored, choice)
+            batch.add(number, credentials, row.get("password", ""), is_tenant_named=bool(choice))
+            if stored is not None:
+                check_moved_rules(stored, credentials)
         batch.report.warnings += (f"line {number}: {text}" for text in syntax_warnings(credentials.rules))
         batch.report.warnings += (
             f"line {number}: {credentials.kind} credentials ignore the {column.replace('_', ' ')}"
@@ -108,12 +117,32 @@ def read_credentials(lines: Iterable[str]) -> list[Credentials]:
     parsed = []
     for number, row in read_rows(text, _COLUMNS, "name", DiskList()):
         with at_line(number):
-            parsed.append(with_password(_merge(row, None), row.get("password", "")))
+            parsed.append(
+                with_password(_merge(row, None, _tenant_choice(row, NO_CHOICE)), row.get("password", ""))
+            )
             check_credentials(parsed[-1])
     return parsed
 
 
-def _merge(row: Row, stored: Credentials | None) -> Credentials:
+def _tenant_choice(row: Row, of_file: TenantChoice) -> TenantChoice:
+    all_tenants = yes_or_no(row.get("all_tenants", ""), "all tenants")
+    of_row = TenantChoice.typed(unescape_cell(row.get("mount_point", "")), all_tenants)
+    if of_row and of_file and of_row != of_file:
+        raise InvalidError(
+            "the row names another tenant than the import does: remove it, or name none for the import"
+        )
+    return of_row or of_file
+
+
+def _kept_tenant(row: Row, stored: Credentials | None) -> TenantChoice:
+    """For a row that names none: what is stored, unless the file has an empty cell for it."""
+    if stored is None:
+        return NO_CHOICE
+    return TenantChoice(_text(row, stored, "mount_point"), stored.all_tenants and "all_tenants" not in row)
+
+
+def _merge(row: Row, stored: Credentials | None, choice: TenantChoice) -> Credentials:
+    tenant = choice or _kept_tenant(row, stored)
     client_type = row.get("client_type") or (stored.client_type if stored else ClientType.DEVICE)
     rules = stored.rules if stored else NO_RULES
     was_enabled = stored is None or stored.is_enabled
@@ -122,7 +151,8 @@ def _merge(row: Row, stored: Credentials | None) -> Credentials:
         _authentication(row, stored),
         is_enabled=yes_or_no(row["enabled"], "enabled") if row.get("enabled") else was_enabled,
         limits=with_typed_limits(stored.limits if stored else NO_LIMITS, *limits),
-        mount_point=typed_mount_point(_text(row, stored, "mount_point")),
+        mount_point=tenant.mount_point,
+        all_tenants=tenant.all_tenants,
         client_id_prefix=_text(row, stored, "client_id_prefix"),
         client_type=one_of(ClientType, client_type, "client type"),
         rules=Rules(

@@ -9,12 +9,19 @@ from itertools import islice
 
 from cryptography.fernet import Fernet
 
-from identity.credentials import BasicCredentials, Credentials, ScramCredentials, check_credentials
+from identity.credentials import (
+    BasicCredentials,
+    Credentials,
+    ScramCredentials,
+    check_credentials,
+    no_tenant_named,
+)
 from identity.credentials_row import lookup_key
 from identity.errors import EntryExistsError, InvalidError
 from identity.imports.disk_collections import DiskDict
 from identity.imports.import_report import ImportReport, widened_credentials
-from identity.mount_points import MountPoints
+from identity.imports.tenant_checks import check_replacement, is_other_login
+from identity.mount_points import MountPoints, refused_from_now_on
 from identity.passwords import scram_verifiers, with_password
 from identity.rules import Action, patterns_of
 from identity.stored_credentials import StoredCredentials
@@ -61,18 +68,29 @@ class CredentialsImport:
         self._cipher = Fernet(Fernet.generate_key())  # plain passwords must not reach the disk
         self._unrestricted: Counter[Action] = Counter()
         self._mount_points = MountPoints(repository.mount_points())
+        self._had_tenants = bool(self._mount_points)
+        self._first_without_tenant = ""
+        """The place and the error of the first entry that is invalid if there are tenants. A later one may add some."""
         for stored in repository.scan():
             self.stored[stored.name] = stored
             self._owners[lookup_key(stored)] = stored.name
 
     def add(
-        self, line: int, credentials: Credentials, password: str | None = None, *, file: str = ""
+        self,
+        line: int,
+        credentials: Credentials,
+        password: str | None = None,
+        *,
+        file: str = "",
+        is_tenant_named: bool = False,
     ) -> None:
         """Validate one entry; `password` is its new password, if any, and `file` names one of several files.
 
+        `is_tenant_named` is false if its mount point, or all tenants, is only that of the stored credentials.
+
         Raises:
             InvalidError: It is invalid or repeats a name.
-            EntryExistsError: Other credentials are for the same client.
+            EntryExistsError: Other credentials are for the same client, or another tenant has these.
         """
         name = credentials.name
         before = self.stored.get(credentials.name)
@@ -82,6 +100,13 @@ class CredentialsImport:
             # The fewest iterations that SCRAM allows validate the characters; `finish` computes the real verifiers.
             credentials = replace(credentials, verifiers=scram_verifiers(password, iterations=4_096))
         check_credentials(credentials)
+        place = f"{file} line {line}".lstrip()
+        is_new_login = before is None or bool(password) or is_other_login(before, credentials)
+        if before is not None:
+            check_replacement(before, credentials, is_new_login=is_new_login, is_named=is_tenant_named)
+        lacks_tenant = not credentials.names_tenants or (is_new_login and not is_tenant_named)
+        if lacks_tenant and not self._first_without_tenant:
+            self._first_without_tenant = f"{place}: {no_tenant_named(name)}"
         if credentials.mount_point:
             self._mount_points.check(credentials.mount_point)
             self._mount_points.add(credentials.mount_point)
@@ -92,7 +117,6 @@ class CredentialsImport:
         self._entries[name] = credentials
         if password:
             self._passwords[name] = self._cipher.encrypt(password.encode())
-        place = f"{file} line {line}".lstrip()
         if before is not None and (changes := "; ".join(widened_credentials(before, credentials))):
             self.report.widened.append(f"{place}: {name!r} {changes}")
 
@@ -100,8 +124,15 @@ class CredentialsImport:
         """Store all entries in one transaction, unless this is a dry run.
 
         Raises:
+            InvalidError: There are tenants, and an entry names none.
             EntryExistsError: Somebody changed one of these credentials during the import.
         """
+        if self._mount_points and self._first_without_tenant:
+            raise InvalidError(self._first_without_tenant)
+        if self._mount_points and not self._had_tenants:
+            others = (stored for name, stored in self.stored.items() if name not in self._entries)
+            if count := sum(not stored.names_tenants for stored in others):
+                self.report.warnings.append(refused_from_now_on(count))
         for action in Action:
             if count := self._unrestricted[action]:
                 self.report.warnings.append(f"{count} of the new credentials may {action} to everything")

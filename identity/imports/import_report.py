@@ -61,13 +61,19 @@ def widened_credentials(before: Credentials, after: Credentials) -> Iterator[str
             yield f"no longer requires the {label} {old!r}"
         elif old not in (None, new):
             yield f"changes its {label} from {old!r} to {new!r}"
+    yield from widened_access(before, after)
+    yield from _widened_limits(before.limits, after.limits)
+
+
+def widened_access(before: Credentials, after: Credentials) -> Iterator[str]:
+    """Describe each change that opens other topics or client ids to the same clients."""
     if before.mount_point not in ("", after.mount_point):
-        place = f"moves to {after.mount_point!r}" if after.mount_point else "sees all tenants"
-        yield f"leaves the mount point {before.mount_point!r}, and {place}"
+        yield f"leaves the mount point {before.mount_point!r}"
+    if after.all_tenants and not before.all_tenants:
+        yield "sees all tenants"
     if not after.client_id_prefix.startswith(before.client_id_prefix):
         yield f"no longer requires the client id prefix {before.client_id_prefix!r}"
     yield from widened_rules(before.rules, after.rules)
-    yield from _widened_limits(before.limits, after.limits)
 
 
 def _widened_limits(before: Limits, after: Limits) -> Iterator[str]:

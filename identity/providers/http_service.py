@@ -17,7 +17,14 @@ from identity.errors import InvalidError
 from identity.providers.bounded_http import BoundedHttp, HttpServiceError
 from identity.providers.certificate_names import CertificateError, names_along
 from identity.providers.placeholders import check_template, fill, placeholders_in
-from identity.providers.statements import stated_client_type, stated_end, stated_mount_point, stated_rules
+from identity.providers.statements import (
+    stated_all_tenants,
+    stated_client_type,
+    stated_end,
+    stated_mount_point,
+    stated_rules,
+    tried_mount_point,
+)
 from identity.waiting import outside_wait
 
 PLACEHOLDERS = ("clientid", "username", "password", "address", "cert_common_name")
@@ -98,7 +105,9 @@ class HttpProvider:
             case "allow":
                 return self._success(document)
             case "deny":
-                return Failure("denied by the service")
+                return Failure(
+                    "denied by the service", mount_point=tried_mount_point(document, "mount_point")
+                )
             case "ignore":
                 return Skipped("ignored by the service")
             case _:
@@ -109,13 +118,15 @@ class HttpProvider:
         if not isinstance(rules, dict):
             raise HttpServiceError("invalid response: 'rules' is not an object")
         try:
+            mount_point = stated_mount_point(document, "mount_point")
             return Success(
                 stated_client_type(document, "client_type"),
                 stated_rules(rules, "publish", "subscribe", self._call.rules),
                 "http",
                 username=None if "username" in self._used else "",  # unverified unless it was sent
                 expires_at=stated_end(document, "expires_at"),
-                mount_point=stated_mount_point(document, "mount_point"),
+                mount_point=mount_point,
+                all_tenants=stated_all_tenants(document, "all_tenants", mount_point),
             )
         except InvalidError as error:
             raise HttpServiceError(f"invalid response: {error}") from None

@@ -13,8 +13,21 @@ from identity.errors import InvalidError
 from identity.providers.placeholders import fill, placeholders_in
 from identity.providers.remote_keys import KeysUnavailableError
 from identity.providers.signing_keys import SigningKeys
-from identity.providers.statements import stated_client_type, stated_end, stated_mount_point, stated_rules
-from identity.providers.token_verifier import MAX_TOKEN_BYTES, RegisteredClaims, header_of, verified_claims
+from identity.providers.statements import (
+    stated_all_tenants,
+    stated_client_type,
+    stated_end,
+    stated_mount_point,
+    stated_rules,
+    tried_mount_point,
+)
+from identity.providers.token_verifier import (
+    MAX_TOKEN_BYTES,
+    RegisteredClaims,
+    header_of,
+    unverified_claims,
+    verified_claims,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,8 +45,7 @@ class TokenRequirements(RegisteredClaims):
     rules: Rules = NO_RULES
     """Used if the token lacks those claims; unrestricted by default."""
     mount_point_claim: str = "mount_point"
-    must_mount: bool = False
-    """Whether a token without a mount point is rejected."""
+    all_tenants_claim: str = "all_tenants"
 
 
 class JwtProvider:
@@ -61,9 +73,13 @@ class JwtProvider:
             self._check_claims(claims, attempt)
             return self._success(claims, attempt)
         except KeysUnavailableError as error:
-            return Failure(str(error), is_temporary=True)
+            return self._failure(token, str(error), is_temporary=True)
         except InvalidError as error:
-            return Failure(f"invalid token: {error}")
+            return self._failure(token, f"invalid token: {error}", is_temporary=False)
+
+    def _failure(self, token: bytes, reason: str, *, is_temporary: bool) -> Failure:
+        mount_point = tried_mount_point(unverified_claims(token), self._requirements.mount_point_claim)
+        return Failure(reason, is_temporary, mount_point)
 
     def _check_claims(self, claims: Mapping[str, Any], attempt: ConnectAttempt) -> None:
         for name, template in self._requirements.claims.items():
@@ -78,8 +94,6 @@ class JwtProvider:
         subject = claims.get("sub")
         end = stated_end(claims, "exp")
         mount_point = stated_mount_point(claims, requirements.mount_point_claim)
-        if requirements.must_mount and not mount_point:
-            raise InvalidError(f"claim {requirements.mount_point_claim!r} is missing")
         return Success(
             stated_client_type(claims, requirements.client_type_claim),
             stated_rules(
@@ -90,6 +104,7 @@ class JwtProvider:
             username=attempt.username if self._proves_username() else "",
             expires_at=None if end is None else end + requirements.leeway,
             mount_point=mount_point,
+            all_tenants=stated_all_tenants(claims, requirements.all_tenants_claim, mount_point),
         )
 
     def _proves_username(self) -> bool:

@@ -39,6 +39,6 @@ class JwtSettings(JwtSection):
             subscribe_claim=self.subscribe_claim,
             rules=Rules(self.publish, self.subscribe),
             mount_point_claim=self.mount_point_claim,
-            must_mount=self.must_mount,
+            all_tenants_claim=self.all_tenants_claim,
         )
         return JwtProvider(keys_of(self), requirements)

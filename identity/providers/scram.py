@@ -142,7 +142,8 @@ class ScramConversation:
 
     def _fail(self, reason: str) -> Failure:
         self._server = None
-        return Failure(f"{self._provider.name}: {reason}")
+        mount_point = self._credentials.mount_point if self._credentials else ""
+        return Failure(f"{self._provider.name}: {reason}", mount_point=mount_point)
 
 
 def _is_same(in_connect: str | None, proven: str) -> bool:

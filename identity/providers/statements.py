@@ -67,14 +67,28 @@ def stated_end(document: Mapping[str, Any], name: str) -> float | None:
 
 
 def stated_mount_point(document: Mapping[str, Any], name: str) -> str:
-    """The mount point in field `name`; empty if absent.
-
-    Raises:
-        InvalidError: It is invalid. So is an empty text, because a client without a mount point sees all tenants.
-    """
+    """The mount point in field `name`; empty if absent. Raises `InvalidError`, also for an empty text."""
     value = document.get(name)
     if value is None:
         return ""
     if not isinstance(value, str) or not value:
         raise InvalidError(f"{name!r} is not the name of a mount point")
     return typed_mount_point(value)
+
+
+def stated_all_tenants(document: Mapping[str, Any], name: str, mount_point: str) -> bool:
+    """Whether field `name` is true. Raises `InvalidError` if it is no boolean, or contradicts the mount point."""
+    value = document.get(name)
+    if not isinstance(value, bool | None):
+        raise InvalidError(f"{name!r} is neither true nor false")
+    if value and mount_point:
+        raise InvalidError(f"{name!r} is true beside a mount point")
+    return bool(value)
+
+
+def tried_mount_point(document: Mapping[str, Any], name: str) -> str:
+    """For a `Failure`: the mount point in field `name`; empty if there is no valid one."""
+    try:
+        return stated_mount_point(document, name)
+    except InvalidError:
+        return ""

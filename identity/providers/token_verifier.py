@@ -39,6 +39,15 @@ def header_of(token: bytes) -> Mapping[str, Any] | None:
     return header
 
 
+def unverified_claims(token: bytes) -> Mapping[str, Any]:
+    """What a token claims, which anybody can have written; empty if it is malformed."""
+    try:
+        claims: Mapping[str, Any] = jwt.decode(token, options={"verify_signature": False})
+    except jwt.PyJWTError, ValueError, RecursionError:
+        return {}
+    return claims
+
+
 async def verified_claims(
     token: bytes, header: Mapping[str, Any], keys: SigningKeys, required: RegisteredClaims
 ) -> Mapping[str, Any]:

@@ -72,7 +72,8 @@ class X509Provider:
                 f"there are no credentials for {', '.join(map(repr, names.all)) or 'a chain without common names'}"
             )
         if self._client_id_is_name and attempt.client_id != names.own:
-            return Failure(f"the client id must equal the certificate's common name {names.own!r}")
+            reason = f"the client id must equal the certificate's common name {names.own!r}"
+            return Failure(reason, mount_point=credentials.mount_point)
         common_name = names.own or ""  # the CONNECT user name is unverified
         return credentials.answer(self.name, common_name, subject=common_name)
 

@@ -1,22 +1,22 @@
-"""A tenant's limits hold across nodes, and concern nobody else."""
+"""A tenant's limits hold across nodes, and concern nobody else. Every node knows that a token's tenant exists."""
 
 import asyncio
 
 import jwt
 import pytest
 
-from admin.tenants import store_limits
+from admin.tenants import TenantStatus, forget_tenant, store_limits
 from contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
 from edge.mqtt.packets import Connect
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import FAILURE
 from kafkaio.settings_log import SettingsLog
-from tests.live.peers import V5, Peer, eventually
+from tests.live.peers import V5, Peer, eventually, within
 from tests.live.raw import raw_connection
 
 pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
-SECRET, FULL = "s" * 32, 0x97
+SECRET, FULL, REFUSED = "s" * 32, 0x97, 0x87
 KEPT = Properties(session_expiry_interval=600)
 
 
@@ -26,8 +26,8 @@ def _tokens(monkeypatch):
     monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRET", SECRET)
 
 
-def login(tenant):
-    token = jwt.encode({"exp": 4_000_000_000, "mount_point": tenant}, jwt.Key.load(SECRET, "HS256"))
+def login(tenant, **claims):
+    token = jwt.encode({"exp": 4_000_000_000, "mount_point": tenant, **claims}, jwt.Key.load(SECRET, "HS256"))
     return {"user_name": "-", "password": token.encode()}
 
 
@@ -102,3 +102,30 @@ async def test_retained_messages_and_the_rate_are_limited_on_a_gateway_and_an_ed
     assert await far.publish("t") != FULL
     for peer in near, far, other, late, later:
         peer.client.drop()
+
+
+async def test_a_token_that_names_no_tenant_is_refused_everywhere_once_one_has_connected(cluster, start):
+    gateway, gw1 = await start("gw1")
+    _, edge1 = await start("edge1", role="edge")
+    _, gw2 = await start("gw2")
+    early = [await Peer.connect(address, **login(None)) for address in (gw1, gw2, edge1)]
+    backend = await Peer.connect(edge1, **login(None, all_tenants=True))
+
+    device = await Peer.connect(gw1, **login("north"))
+    assert [await within(peer.client.ended) for peer in early] == [REFUSED] * 3
+    assert await backend.publish("north/t") < FAILURE
+
+    await device.client.disconnect()
+    tenants = gateway.coordinator.context.tenants
+    await eventually(lambda: not tenants.sessions, "the tenant has no session left")
+    _, edge2 = await start("edge2", role="edge")
+    _, gw3 = await start("gw3")
+    for address in gw1, edge2, gw3:
+        assert [await connack(address, tenant, "c") for tenant in (None, "North", "North")] == [REFUSED] * 3
+
+    north = TenantStatus("north", 0, 0, 0, 0, NO_TENANT_LIMITS, [], 0)
+    await eventually(lambda: not tenants.sessions, "the refused clients have no sessions")
+    await asyncio.to_thread(forget_tenant, SettingsLog(cluster.kafka, cluster.topics), north)
+    await eventually(lambda: not tenants.seen, "the tenant is forgotten")
+    assert await connack(gw1, None, "c") == 0
+    backend.client.drop()

@@ -59,7 +59,7 @@ def content(database):
 
 def as_in_revision_4(row):
     added = ("disabled", "max_connections", "publish_rate", "max_subscriptions")
-    added += "mount_point", "client_id_prefix"
+    added += "mount_point", "client_id_prefix", "all_tenants"
     return {column: value for column, value in row.items() if column not in added}
 
 
@@ -138,10 +138,10 @@ def test_a_database_and_a_backup_of_revision_4_open(server, open_it, database):
         connection.execute(insert(CredentialsRow).values(as_in_revision_4(columns(ANN, 1))))
     engine.dispose()
     migrated = open_it(url)
-    assert content(migrated) == [ANN]
+    assert content(migrated) == [replace(ANN, all_tenants=True)]
     backup = [(table, as_in_revision_4(row)) for table, row in dump_rows(migrated)]
     load_rows(database, backup)
-    assert content(database) == [ANN]
+    assert content(database) == content(migrated)
     assert is_loaded(database, backup)
 
 

@@ -24,23 +24,28 @@ def fleet(name, mount_point, **fields):
     return BasicCredentials(name=name, username=name, mount_point=mount_point, **fields)
 
 
-def test_no_way_of_storing_puts_one_inside_another(both):
+def test_no_way_of_storing_puts_one_inside_another_or_beside_its_twin(both):
     stored = StoredCredentials(both)
-    for credentials in fleet("a", "eu/acme"), fleet("b", "eu/acme"), fleet("c", "eu/Acme"), fleet("d", "eu2"):
+    for credentials in (
+        fleet("a", "eu/acme"),
+        fleet("b", "eu/acme"),
+        fleet("c", "eu/acme2"),
+        fleet("d", "eu2"),
+    ):
         stored.add(credentials)
     before = stored.list()
-    for nested in "eu", "eu/acme/plant":
+    for nested in "eu", "eu/acme/plant", "eu/Acme":
         for change, *arguments in (
             (stored.add, fleet("new", nested)),
             (stored.confine, "d", nested, None),
             (stored.put, [fleet("d", nested, password_hash="x")]),
             (stored.put_if_unchanged, [fleet("new", nested)], {}),
-            (import_credentials, stored, f"Name,Mount point\nd,{nested}"),
+            (import_credentials, stored, f"Name,Username,Password,Mount point\nnew,new,pw,{nested}"),
         ):
-            with pytest.raises(InvalidError, match="lies inside"):
+            with pytest.raises(InvalidError, match=r"lies inside|only in case"):
                 change(*arguments)
     assert stored.list() == before
-    assert stored.mount_points() == ["eu/Acme", "eu/acme", "eu2"]
+    assert stored.mount_points() == ["eu/acme", "eu/acme2", "eu2"]
 
 
 def test_an_earlier_release_takes_confined_credentials_for_disabled_ones(database):
@@ -54,14 +59,13 @@ def test_an_earlier_release_takes_confined_credentials_for_disabled_ones(databas
         assert row["disabled"] is not None
 
 
-def test_a_file_keeps_sets_and_removes_them_and_names_what_widens(database):
+def test_a_file_keeps_them_and_names_what_widens(database):
     stored = StoredCredentials(database)
     stored.add(fleet("a", "acme", client_id_prefix="x-"))
     for text in export_credentials(stored.list()), "Name,Enabled\na,yes", "Name,Mount point\na,acme/":
         assert not list(import_credentials(stored, text).widened)
         assert (stored.get("a").mount_point, stored.get("a").client_id_prefix) == ("acme", "x-")
-    [widened] = import_credentials(stored, "Name,Mount point,Client ID prefix\na,,").widened
-    assert "sees all tenants" in widened
+    [widened] = import_credentials(stored, "Name,Client ID prefix\na,").widened
     assert "no longer requires the client id prefix" in widened
 
 
@@ -69,17 +73,26 @@ def test_a_stated_mount_point_cannot_overlap_any_other():
     stored = MountPoints(["eu/acme", "globex"])
     for name in "eu/acme", "globex", "initech":
         stored.check_stated(name)
-    for name in "eu", "globex/x", "us/acme":
-        with pytest.raises(InvalidError, match="inside"):
+    for name in "eu", "globex/x", "us/acme", "Globex":
+        with pytest.raises(InvalidError, match=r"inside|only in case"):
             stored.check_stated(name)
 
 
 @pytest.mark.parametrize(
-    ("claim", "must_mount", "expected"),
-    [("acme/", True, "acme"), (None, False, ""), (None, True, None), ("", False, None), (["a"], False, None)],
+    ("claims", "expected"),
+    [
+        ({"mount_point": "acme/"}, ("acme", False)),
+        ({"mount_point": "acme", "all_tenants": False}, ("acme", False)),
+        ({"all_tenants": True}, ("", True)),
+        ({"mount_point": None}, ("", False)),
+        ({"mount_point": ""}, None),
+        ({"mount_point": ["a"]}, None),
+        ({"all_tenants": "false"}, None),
+        ({"mount_point": "acme", "all_tenants": True}, None),
+    ],
 )
-async def test_a_token_gives_one_or_fails_closed(claim, must_mount, expected):
-    provider = JwtSettings.from_values({"secret": SECRET, "must_mount": must_mount}).provider()
-    token = jwt.encode({"exp": 4_000_000_000, "mount_point": claim}, jwt.Key.load(SECRET, "HS256"))
+async def test_a_token_gives_one_or_fails_closed(claims, expected):
+    provider = JwtSettings.from_values({"secret": SECRET}).provider()
+    token = jwt.encode({"exp": 4_000_000_000, **claims}, jwt.Key.load(SECRET, "HS256"))
     answer = await provider.authenticate(ConnectAttempt("c", None, token.encode()))
-    assert isinstance(answer, Failure) if expected is None else answer.mount_point == expected
+    assert (None if isinstance(answer, Failure) else (answer.mount_point, answer.all_tenants)) == expected

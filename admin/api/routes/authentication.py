@@ -9,6 +9,7 @@ from pydantic import BaseModel, ConfigDict
 
 from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
+from admin.api.revisions import Revision
 from admin.api.services import Services
 from contracts.state_record import Authentication
 from identity.errors import InvalidError
@@ -35,6 +36,8 @@ class ProviderModel(BaseModel):
     """Whether each secret is set."""
     settings_schema: dict[str, Any]
     """The JSON schema of the settings; secrets are marked `x-secret`."""
+    revision: int
+    """Changes with the order and with any provider's settings."""
 
 
 class NodeModel(BaseModel):
@@ -61,6 +64,8 @@ class AuthenticationModel(BaseModel):
     available: list[ProviderModel]
     nodes: list[NodeModel]
     """The running gateways; empty without Kafka."""
+    revision: int
+    """As for a provider."""
 
 
 class GivenOrder(BaseModel):
@@ -89,11 +94,13 @@ def show(_: Viewer, services: AppServices) -> AuthenticationModel:
 
 
 @router.put("/order")
-def put_order(given: GivenOrder, _: Administrator, services: AppServices) -> AuthenticationModel:
+def put_order(
+    given: GivenOrder, _: Administrator, services: AppServices, revision: Revision = None
+) -> AuthenticationModel:
     """Enable, disable and order providers. Gateways apply the change within two seconds."""
     if not given.providers and not given.let_everybody_in:
         raise InvalidError("without a provider all clients are accepted: set `let_everybody_in` to confirm")
-    return _shown(services, services.providers.put_order(given.providers))
+    return _shown(services, services.providers.put_order(given.providers, revision))
 
 
 @router.delete("/order", status_code=HTTPStatus.NO_CONTENT)
@@ -110,10 +117,10 @@ def show_provider(name: PathName, _: Viewer, services: AppServices) -> ProviderM
 
 @router.put("/providers/{name}")
 def put_settings(
-    name: PathName, given: GivenSettings, _: Administrator, services: AppServices
+    name: PathName, given: GivenSettings, _: Administrator, services: AppServices, revision: Revision = None
 ) -> ProviderModel:
     """Validate and replace a provider's settings."""
-    return _provider(name, services.providers.put_settings(name, given.settings))
+    return _provider(name, services.providers.put_settings(name, given.settings, revision))
 
 
 @router.delete("/providers/{name}", status_code=HTTPStatus.NO_CONTENT)
@@ -127,6 +134,7 @@ def _shown(services: Services, choices: ProviderChoices) -> AuthenticationModel:
         providers=None if choices.order is None else list(choices.order),
         available=[_provider(name, choices) for name in PROVIDERS],
         nodes=[NodeModel.of(node, report) for node, report in services.authentication_in_force()],
+        revision=choices.revision,
     )
 
 
@@ -142,6 +150,7 @@ def _provider(name: str, choices: ProviderChoices) -> ProviderModel:
         settings={setting: value for setting, value in stored.items() if setting not in secrets},
         secrets={setting: setting in stored for setting in sorted(secrets)},
         settings_schema=_schema(name),
+        revision=choices.revision,
     )
 
 

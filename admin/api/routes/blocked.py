@@ -3,13 +3,14 @@
 from http import HTTPStatus
 
 from fastapi import APIRouter, Query
-from pydantic import BaseModel
+from pydantic import BaseModel, computed_field
 
 from admin.api.caller import AppServices, Operator, Viewer
 from admin.api.paging import Limit, Offset, Page, Search, page
 from contracts.wall_clock import epoch_ms
 from identity.block_list import Block, Subject
 from identity.errors import EntryNotFoundError
+from sluicemq.formats.mount_points import split_client_id
 
 router = APIRouter(tags=["blocked and unauthorized clients"])
 
@@ -25,6 +26,8 @@ class BlockModel(BaseModel):
     """Free text."""
     expires_at_ms: int | None = None
     """Unix time; null if the entry never expires."""
+    mount_point: str | None = None
+    """The only tenant that it concerns; empty for the clients outside all tenants, and null for every client."""
     warnings: list[str] = []
     """Why the entry probably blocks less than intended; ignored in a request."""
 
@@ -37,24 +40,34 @@ class BlockModel(BaseModel):
             is_pattern=block.is_pattern,
             reason=block.reason,
             expires_at_ms=block.expires_at_ms,
+            mount_point=block.mount_point,
             warnings=block.warnings(epoch_ms()),
         )
 
     def block(self) -> Block:
         """Convert to the stored form."""
-        return Block(self.subject, self.value, self.is_pattern, self.reason, self.expires_at_ms)
+        return Block(
+            self.subject, self.value, self.is_pattern, self.reason, self.expires_at_ms, self.mount_point
+        )
 
 
 class UnauthorizedModel(BaseModel):
     """A client whose connection was rejected."""
 
     client_id: str
+    """As the cluster names it, if its tenant is known."""
     address: str
     username: str | None
     reason: str
     at_ms: int
     """The Unix time of the last attempt."""
     attempts: int
+
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def mount_point(self) -> str | None:
+        """The tenant whose login it has tried; null if it has none, or that is unknown."""
+        return split_client_id(self.client_id)[0] or None
 
 
 class Removed(BaseModel):
@@ -85,10 +98,15 @@ def block(given: BlockModel, _: Operator, services: AppServices) -> BlockModel:
 
 @router.delete("/blocked", status_code=HTTPStatus.NO_CONTENT)
 def unblock(
-    _: Operator, services: AppServices, subject: Subject, value: str, is_pattern: bool = False
+    _: Operator,
+    services: AppServices,
+    subject: Subject,
+    value: str,
+    is_pattern: bool = False,
+    mount_point: str | None = None,
 ) -> None:
     """Unblock a client."""
-    services.blocked.remove(Block(subject, value, is_pattern))
+    services.blocked.remove(Block(subject, value, is_pattern, mount_point=mount_point))
 
 
 @router.get("/unauthorized")

@@ -18,11 +18,16 @@ from admin.api.credentials_models import (
 from admin.api.paging import Limit, Offset, Page, Search, Tenant, page
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
-from identity.errors import InvalidError
+from admin.api.revisions import Revision
+from identity.credentials import Credentials
+from identity.errors import ChangedMeanwhileError, InvalidError
 from identity.imports import credentials_file
 from identity.imports.credentials_export import export_credentials
 from identity.imports.csv_rows import MAX_IMPORT_BYTES
+from identity.imports.import_report import widened_access
+from identity.mounted_rules import with_moved_rules
 from identity.rules import Permissions
+from identity.tenant_choice import TenantChoice
 from sluicemq.formats.text_files import MIB, TextFileError, decode_text
 
 router = APIRouter(tags=["credentials"])
@@ -87,7 +92,9 @@ def add_credentials(given: GivenCredentials, _: Operator, services: AppServices)
         raise InvalidError(
             "the password is missing: set one, or set `no_password` to accept clients without it"
         )
-    return CredentialsModel.of(services.credentials.add(given.credentials()))
+    credentials = given.credentials()
+    services.credentials.check_tenant_is_named(credentials)
+    return CredentialsModel.of(services.credentials.add(credentials))
 
 
 @router.post("/credentials/import")
@@ -98,6 +105,8 @@ def import_credentials(
     allow_no_password: bool = False,
     dry_run: bool = False,
     ignore_column: Annotated[list[str] | None, Query(description="A column to skip; repeatable.")] = None,
+    mount_point: Annotated[str | None, Query(description="The tenant of all rows.")] = None,
+    all_tenants: Annotated[bool, Query(description="Whether all rows see every tenant.")] = False,
 ) -> Imported:
     """Add or update all credentials of a CSV file, or none. Missing columns keep their stored values."""
     if len(file) > MAX_IMPORT_BYTES:
@@ -115,6 +124,7 @@ def import_credentials(
         allow_no_password=allow_no_password,
         dry_run=dry_run,
         ignored_columns=ignore_column or (),
+        tenant=TenantChoice.typed(mount_point, all_tenants),
     )
     return Imported.model_validate(report, from_attributes=True)
 
@@ -142,20 +152,41 @@ def show_credentials(name: PathName, _: Viewer, services: AppServices) -> Creden
 
 @router.put("/credentials/{name}")
 def put_credentials(
-    name: PathName, given: GivenCredentials, _: Operator, services: AppServices
+    name: PathName, given: GivenCredentials, _: Operator, services: AppServices, revision: Revision = None
 ) -> CredentialsModel:
-    """Create or replace credentials. New rules apply to connected clients within about two seconds."""
+    """Create or change credentials. New rules apply to connected clients within about two seconds.
+
+    Omitted fields are kept. A change that widens the tenant, the client id prefix or the rules needs `revision`.
+    """
     if given.name != name:
         raise InvalidError(f"the name in the body, {given.name!r}, must match the name in the path, {name!r}")
     allow_no_password = isinstance(given, GivenBasic) and given.no_password
-    services.credentials.put([given.credentials()], allow_no_password=allow_no_password, keep=given.omitted())
-    return CredentialsModel.of(services.credentials.get(name))
+    credentials = given.credentials()  # slow, and the transaction blocks other changes
+
+    def change(stored: Credentials | None) -> Credentials:
+        if stored is None:
+            return credentials
+        changed = given.over(stored, credentials)
+        # This body may be a copy from before somebody narrowed them. Only a revision shows that it is not.
+        if revision is None and (widened := "; ".join(widened_access(stored, changed))):
+            raise ChangedMeanwhileError(
+                f"this would widen the stored credentials ({name!r} {widened}): read them, and send their "
+                "`revision` as a query parameter"
+            )
+        return with_moved_rules(stored, changed, given.rules_on_move)
+
+    saved = services.credentials.save(
+        name, change, allow_no_password=allow_no_password, read_revision=revision
+    )
+    return CredentialsModel.of(saved)
 
 
 @router.put("/credentials/{name}/rules")
-def put_rules(name: PathName, given: RulesModel, _: Operator, services: AppServices) -> CredentialsModel:
-    """Replace the rules of credentials. They apply to connected clients within about two seconds."""
-    changed = services.credentials.change_rules({name: lambda _: given.rules()})
+def put_rules(
+    name: PathName, given: RulesModel, _: Operator, services: AppServices, revision: Revision = None
+) -> CredentialsModel:
+    """Replace the given lists of rules. They apply to connected clients within about two seconds."""
+    changed = services.credentials.change_rules({name: given.over}, revision)
     return CredentialsModel.of(changed[name])
 
 
@@ -166,9 +197,11 @@ def put_enabled(name: PathName, given: EnabledModel, _: Operator, services: AppS
 
 
 @router.put("/credentials/{name}/limits")
-def put_limits(name: PathName, given: LimitsModel, _: Operator, services: AppServices) -> CredentialsModel:
+def put_limits(
+    name: PathName, given: LimitsModel, _: Operator, services: AppServices, revision: Revision = None
+) -> CredentialsModel:
     """Replace the limits of credentials. They apply to connected clients within about two seconds."""
-    return CredentialsModel.of(services.credentials.change_limits(name, lambda _: given.limits()))
+    return CredentialsModel.of(services.credentials.change_limits(name, lambda _: given.limits(), revision))
 
 
 @router.delete("/credentials/{name}", status_code=HTTPStatus.NO_CONTENT)

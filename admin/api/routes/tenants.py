@@ -1,6 +1,7 @@
 """The tenants of a cluster, and their limits."""
 
 from http import HTTPStatus
+from threading import Lock
 
 from fastapi import APIRouter
 from pydantic import BaseModel, ConfigDict, StrictInt
@@ -9,12 +10,17 @@ from admin.api.caller import AppServices, Clients, Operator, Viewer
 from admin.api.dependencies import NeedsCluster
 from admin.api.paging import Limit, Offset, Page, Search, page
 from admin.api.path_names import PathName
+from admin.api.revisions import Revision
+from admin.kafka_errors import admin_errors
 from admin.tenants import TenantStatus, store_limits, tenants_of
 from contracts import tenant_record
 from contracts.tenant_record import TenantLimits
 from identity.mount_points import typed_mount_point
+from identity.revisions import check_revision, revision_of
 
 router = APIRouter(prefix="/tenants", tags=["tenants"])
+
+_SAVING = Lock()  # Kafka has no conditional write
 
 
 class TenantLimitsModel(BaseModel):
@@ -39,7 +45,7 @@ def list_tenants(
     offset: Offset = 0,
     limit: Limit = 100,
 ) -> Page[TenantStatus]:
-    """List the tenants that have credentials, sessions, retained messages or limits."""
+    """List the tenants that have had a session, or have credentials, retained messages or limits."""
     tenants = tenants_of(clients.view, cluster.states.view, services.credentials.mount_points())
     needle = search.casefold()
     return page([tenant for tenant in tenants if needle in tenant.mount_point.casefold()], offset, limit)
@@ -47,10 +53,20 @@ def list_tenants(
 
 @router.put("/{mount_point}/limits", status_code=HTTPStatus.NO_CONTENT)
 def put_tenant_limits(
-    mount_point: PathName, given: TenantLimitsModel, _: Operator, cluster: NeedsCluster
+    mount_point: PathName,
+    given: TenantLimitsModel,
+    _: Operator,
+    cluster: NeedsCluster,
+    revision: Revision = None,
 ) -> None:
     """Replace a tenant's limits. They apply at once, but end no session and delete no message."""
     name = typed_mount_point(mount_point)
     limits = TenantLimits(**given.model_dump())
-    store_limits(cluster.settings_log(), name, limits)
+    log = cluster.settings_log()
+    with _SAVING:
+        if revision is not None:
+            with admin_errors():
+                current = log.read().tenants.limits_of(name)
+            check_revision(revision, revision_of(current), f"the limits of {name!r}")
+        store_limits(log, name, limits)
     cluster.known_states.take(*tenant_record.encode_limits(name, limits), is_new=True)  # for the next list

@@ -10,6 +10,7 @@ from admin.api.attempts import address_of
 from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
+from admin.api.revisions import Revision
 from identity.logins import Login
 from identity.roles import UserRole
 from identity.users import User, check_password
@@ -26,11 +27,13 @@ class UserModel(BaseModel):
     role: UserRole
     created_at_ms: int
     """Unix time."""
+    revision: int
+    """Changes with the role."""
 
     @classmethod
     def of(cls, user: User) -> UserModel:
         """Convert a stored user."""
-        return cls(name=user.name, role=user.role, created_at_ms=user.created_at_ms)
+        return cls(name=user.name, role=user.role, created_at_ms=user.created_at_ms, revision=user.revision)
 
 
 class NewUser(BaseModel):
@@ -101,12 +104,14 @@ def add_user(given: NewUser, _: Administrator, services: AppServices) -> UserMod
 
 
 @router.patch("/users/{name}", status_code=HTTPStatus.NO_CONTENT)
-def change_user(name: PathName, given: UserChange, _: Administrator, services: AppServices) -> None:
+def change_user(
+    name: PathName, given: UserChange, _: Administrator, services: AppServices, revision: Revision = None
+) -> None:
     """Change a user's role or password. A new password logs the user out."""
     if given.password is not None:  # first, so that a rejected request changes nothing
         check_password(given.password.get_secret_value())
     if given.role is not None:
-        services.users.set_role(name, given.role)
+        services.users.set_role(name, given.role, revision)
     if given.password is not None:
         services.users.set_password(name, given.password.get_secret_value())
 

@@ -1,9 +1,11 @@
 """The pages for blocked and unauthorized clients."""
 
 import time
+from http import HTTPStatus
 
 from nicegui import ui
 
+from admin.console.calls import ApiError
 from admin.console.dialogs import confirm, confirm_removal, form_dialog
 from admin.console.fields import choice_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
@@ -12,24 +14,38 @@ from admin.console.view import View
 from admin.console.widgets import page_head
 from admin.formatting import ago, counted, timestamp
 from contracts.wall_clock import epoch_ms
+from sluicemq.formats.mount_points import split_client_id
 
 SUBJECTS = {"client-id": "Client ID", "username": "User name", "address": "Address"}
+_SCOPES = {
+    "all": "Every client",
+    "outside": "Clients without a mount point",
+    "tenant": "One tenant's clients",
+}
 _LENGTHS = {"": "Permanent", "3600": "1 hour", "86400": "1 day", "604800": "1 week"}
 
 
 def block_dialog(view: View, subject: str, value: str, done: Listing | None) -> None:
-    """Open the form that blocks a client."""
+    """Open the form that blocks a client. For a client id of the cluster, it proposes only that client's tenant."""
+    tenant, own_id = split_client_id(value)
+    scope = ("tenant" if tenant else "outside") if value else "all"
 
     def fill() -> None:
         ui.label("Matching clients are disconnected within two seconds and cannot reconnect.").classes("soft")
         form["subject"] = choice_field("Match on", SUBJECTS, subject)
-        form["value"] = text_field("Value", value, required=True)
+        form["value"] = text_field("Value", own_id, required=True)
         form["pattern"] = ui.checkbox("Regular expression (full match)")
+        form["scope"] = choice_field("Applies to", _SCOPES, scope)
+        form["tenant"] = text_field("Mount point", tenant)
+        form["tenant"].bind_visibility_from(form["scope"], "value", value="tenant")
         form["reason"] = text_field("Reason", hint="Optional")
         form["length"] = choice_field("Duration", _LENGTHS, "")
 
     async def submit() -> None:
         seconds = form["length"].value
+        mount_point = {"all": None, "outside": "", "tenant": form["tenant"].value}[str(form["scope"].value)]
+        if form["scope"].value == "tenant" and not mount_point:
+            raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, "the mount point is empty: give the tenant's")
         made = await view.calls.send(
             "POST",
             "/blocked",
@@ -39,6 +55,7 @@ def block_dialog(view: View, subject: str, value: str, done: Listing | None) -> 
                 "is_pattern": bool(form["pattern"].value),
                 "reason": form["reason"].value or "",
                 "expires_at_ms": int((time.time() + int(seconds)) * 1000) if seconds else None,
+                "mount_point": mount_point,
             },
         )
         if done:
@@ -76,6 +93,7 @@ async def blocked(view: View) -> None:
             subject=row["subject"],
             value=row["value"],
             is_pattern=row["is_pattern"],
+            mount_point=row["mount_point"],
         )
 
     if view.may_change:
@@ -95,6 +113,7 @@ async def blocked(view: View) -> None:
                 ),
             ),
             Column("Match on", lambda row: SUBJECTS[row["subject"]]),
+            Column("Applies to", _scope),
             Column("Reason", lambda row: row["reason"]),
             Column("Expires", _until),
         ),
@@ -103,6 +122,12 @@ async def blocked(view: View) -> None:
         search="Search by value or reason",
     )
     await listing.refresh()
+
+
+def _scope(row: Row) -> str:
+    if row["mount_point"] is None:
+        return _SCOPES["all"]
+    return f"The tenant {row['mount_point']}" if row["mount_point"] else _SCOPES["outside"]
 
 
 def _until(row: Row) -> Cell:

@@ -106,7 +106,8 @@ async def credentials(view: View) -> None:
 
 
 def _type(row: Row) -> Cell:
-    return Cell(row["client_type"].capitalize(), note=row["mount_point"] and f"under {row['mount_point']}/")
+    tenant = "all tenants" if row["all_tenants"] else row["mount_point"] and f"under {row['mount_point']}/"
+    return Cell(row["client_type"].capitalize(), note=tenant)
 
 
 def _state(row: Row) -> Cell:

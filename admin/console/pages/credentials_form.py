@@ -23,6 +23,11 @@ _ALLOWED = {
     "both": "Topics matching filters or patterns",
     "nothing": "Nothing",
 }
+_ON_MOVE = {
+    "": "Refuse the change if it alters their meaning",
+    "translate": "Translate them: they name the same topics of the cluster",
+    "keep": "Keep their text",
+}
 _PATTERN = ""
 _FIELDS = {
     FILTER: ("filters", "One per line, such as sensors/${clientid}/#", ("filters", "both")),
@@ -62,16 +67,25 @@ class CredentialsForm:
         self._basic(row)
         self._certificate(row)
         with ui.element("div").classes("split"):
-            self._mount_point = text_field(
-                "Mount point", row.get("mount_point") or "", hint="Its tenant. Empty: it sees all"
-            )
+            self._mount_point = text_field("Mount point", row.get("mount_point") or "", hint="Its tenant")
             self._prefix = text_field(
                 "Required ID prefix", row.get("client_id_prefix") or "", hint="Empty: any"
             )
+        self._all_tenants = ui.checkbox("Sees all tenants", value=bool(row.get("all_tenants")))
+        self._mount_point.on_value_change(self._mount_point_changed)
+        self._on_move = choice_field("Existing rules", _ON_MOVE, "")
+        self._on_move.set_visibility(False)
         self._rules = {
             "publish": _RuleField("May publish to", row["rules"]["publish"]),
             "subscribe": _RuleField("May subscribe to", row["rules"]["subscribe"], can_withhold=True),
         }
+
+    def _mount_point_changed(self) -> None:
+        has_mount_point = bool(self._mount_point.value)
+        if has_mount_point:
+            self._all_tenants.set_value(False)
+        if self._row:
+            self._on_move.set_visibility(has_mount_point != bool(self._row["mount_point"]))
 
     def _basic(self, row: Row) -> None:
         kind = self._kind
@@ -103,7 +117,8 @@ class CredentialsForm:
         """Save the credentials."""
         given = self._given()
         if self._row:
-            await self._view.calls.send("PUT", f"/credentials/{encode_name(given['name'])}", given)
+            path = f"/credentials/{encode_name(given['name'])}"
+            await self._view.calls.send("PUT", path, given, revision=self._row["revision"])
         else:
             await self._view.calls.send("POST", "/credentials", given)
         await self._done()
@@ -115,6 +130,8 @@ class CredentialsForm:
             "client_type": self._type.value,
             "rules": {action: rule.given() for action, rule in self._rules.items()},
             "mount_point": typed(self._mount_point.value),
+            "all_tenants": bool(self._all_tenants.value),
+            "rules_on_move": self._on_move.value or None,
             "client_id_prefix": typed(self._prefix.value),
         }
         password = typed(self._password.value)

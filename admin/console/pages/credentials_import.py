@@ -8,7 +8,7 @@ from nicegui import ui
 from nicegui.events import UploadEventArguments
 
 from admin.console.calls import ApiError
-from admin.console.fields import lines_field
+from admin.console.fields import lines_field, text_field, typed
 from admin.console.view import View, sentence
 from admin.console.widgets import notice
 from identity.imports.csv_rows import MAX_IMPORT_BYTES
@@ -49,6 +49,7 @@ class ImportForm:
         upload.props('accept=".csv,.tsv,.txt,text/csv" flat bordered').style("width: 100%")
         upload.on("uploaded", upload.reset, args=[])  # so that a corrected file can be chosen
         self._text = lines_field("Or paste CSV", rows=7)
+        self._mount_point = text_field("Mount point", hint="The tenant of all rows. Empty: as the file says")
         self._allow_no_password = ui.checkbox("Accept new credentials without a password")
         ui.button("Dry run", on_click=self._dry_run).props("outline no-caps").style("align-self: start")
         self._result = ui.element("div").classes("notices").props("aria-live=polite")
@@ -91,6 +92,7 @@ class ImportForm:
             text,
             "text/csv",
             allow_no_password=self._allow_no_password.value,
+            mount_point=typed(self._mount_point.value),
             dry_run=dry_run,
         )
         return report

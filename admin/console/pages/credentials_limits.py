@@ -37,7 +37,9 @@ def open_limits(view: View, row: Row, done: Callable[[], Awaitable[None]]) -> No
             limits = with_typed_limits(NO_LIMITS, **{name: field.value for name, field in fields.items()})
         except InvalidError as error:
             raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, str(error)) from None
-        await view.calls.send("PUT", f"/credentials/{encode_name(row['name'])}/limits", asdict(limits))
+        await view.calls.send(
+            "PUT", f"/credentials/{encode_name(row['name'])}/limits", asdict(limits), revision=row["revision"]
+        )
         await done()
 
     form_dialog(f"Limits of {row['name']}", "Save", fill, submit)

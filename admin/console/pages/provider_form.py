@@ -78,7 +78,10 @@ class ProviderForm:
             name: value for name, read in self._fields.items() if (value := read()) not in (None, [], {})
         }
         await self._view.calls.send(
-            "PUT", f"/authentication/providers/{encode_name(self._row['name'])}", {"settings": given}
+            "PUT",
+            f"/authentication/providers/{encode_name(self._row['name'])}",
+            {"settings": given},
+            revision=self._row["revision"],
         )
         await self._done()
 

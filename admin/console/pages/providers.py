@@ -42,6 +42,7 @@ class _Order:
         self._enabled: list[str] | None = found["providers"]
         self._available: list[Row] = found["available"]
         self._nodes: list[dict[str, Any]] = found["nodes"]
+        self._revision: int = found["revision"]
 
     async def show(self) -> None:
         """Add the notices and both tables to the page."""
@@ -114,7 +115,9 @@ class _Order:
 
     async def _order(self, names: list[str]) -> None:
         with self._view.showing_errors():
-            await self._view.calls.send("PUT", "/authentication/order", {"providers": names})
+            await self._view.calls.send(
+                "PUT", "/authentication/order", {"providers": names}, revision=self._revision
+            )
             await self._refresh()
 
     async def _move_up(self, row: Row) -> None:
@@ -128,7 +131,7 @@ class _Order:
 
         async def act() -> None:
             order = {"providers": left} if left else {"providers": left, "let_everybody_in": True}
-            await self._view.calls.send("PUT", "/authentication/order", order)
+            await self._view.calls.send("PUT", "/authentication/order", order, revision=self._revision)
             await self._refresh()
 
         consequence = (

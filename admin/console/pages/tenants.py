@@ -78,7 +78,12 @@ def _open_limits(view: View, row: Row, done: Callable[[], Awaitable[None]]) -> N
             )
         except InvalidError as error:
             raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, str(error)) from None
-        await view.calls.send("PUT", f"/tenants/{encode_name(row['mount_point'])}/limits", asdict(limits))
+        await view.calls.send(
+            "PUT",
+            f"/tenants/{encode_name(row['mount_point'])}/limits",
+            asdict(limits),
+            revision=row["revision"],
+        )
         await done()
 
     form_dialog(f"Limits of {row['mount_point']}", "Save", fill, submit)

@@ -39,7 +39,9 @@ async def users(view: View) -> None:
 
         async def submit() -> None:
             given = {"role": form["role"].value, "password": typed(str(form["password"].value or ""))}
-            await view.calls.send("PATCH", f"/users/{encode_name(row['name'])}", given)
+            await view.calls.send(
+                "PATCH", f"/users/{encode_name(row['name'])}", given, revision=row["revision"]
+            )
             await listing.refresh()
 
         form_dialog(f"Change {row['name']}", "Save", fill, submit)

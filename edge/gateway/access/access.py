@@ -4,6 +4,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 
+from contracts.link.port import Link
 from contracts.state_record import Authentication
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Accept, Authenticator, Entry
@@ -77,14 +78,16 @@ class Access:
         """No readiness checks: the providers are loaded before the node listens."""
         return {}
 
-    async def start(self) -> None:
-        """Load the block list; call it before accepting clients.
+    async def start(self, link: Link | None = None) -> None:
+        """Load the block list, and learn of other nodes' tenants through `link`. Call it before accepting clients.
 
         Raises:
             DatabaseUnavailableError: The database does not answer.
         """
         if self._watching is not None:
             await self._watching.start()
+        if link is not None:
+            self._authenticator.tenants.follow(link)
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Authenticate a CONNECT."""

@@ -16,6 +16,7 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.enhanced_authentication import EnhancedAuthentication
 from edge.gateway.access.identities import Identity, identity_of, reason_of
+from edge.gateway.access.known_tenants import KnownTenants
 from edge.gateway.access.rejected_clients import RejectedClients
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import ConnectReceived
@@ -28,7 +29,7 @@ from identity.block_list import BlockList
 from identity.chain import OPEN, Chain
 from identity.conversation import Proven
 from identity.errors import InvalidError
-from identity.mount_points import MountPoints
+from identity.mount_points import NO_TENANT_NAMED
 from identity.waiting import OUTSIDE_WAITS
 from sluicemq.formats.mount_points import MountPoint
 from telemetry.counters import Counters
@@ -68,8 +69,7 @@ class Authenticator:
         self._closing: set[asyncio.Task[None]] = set()
         self.blocked = BlockList(())
         """The current block list."""
-        self.mount_points = MountPoints()
-        """Those of the stored credentials."""
+        self.tenants = KnownTenants(self.end_refused, self._end_tenant)
         self.revision = 0
         """Counts database changes, so that an authentication can detect that its result may be stale."""
         self._pending: dict[Connection, asyncio.Task[None]] = {}
@@ -88,10 +88,12 @@ class Authenticator:
         if self._is_closed:
             connection.turn_away()
             return
-        if self._is_blocked(connection, attempt):
-            return
         method = packet.properties.authentication_method
-        if method is None and chain.is_open:
+        is_open = method is None and chain.is_open
+        # Blocks for one tenant wait until a provider has told the client's.
+        if self._is_blocked(connection, attempt, "" if is_open else None):
+            return
+        if is_open:
             self._entry.admitted.add(connection, identity_of(attempt, OPEN))
             self._entry.accept(connection, event)
             return
@@ -127,6 +129,27 @@ class Authenticator:
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)
 
+    def end_refused(self) -> None:
+        """Disconnect the clients that could no longer connect, because of the tenants that there are now."""
+        for connection, identity in self._entry.admitted:
+            if why := self._tenant_refusal(identity):
+                self._end(connection, identity, why)
+
+    def _end_tenant(self, mount_point: str, why: str) -> None:
+        for connection, identity in self._entry.admitted:
+            if identity.mount_point == mount_point:
+                self._end(connection, identity, why)
+
+    def _end(self, connection: Connection, identity: Identity, why: str) -> None:
+        if connection.core.state is State.CLOSED:
+            return
+        if connection.login.credentials:
+            why = f"{connection.login.credentials}: {why}"
+        if self._entry.rejected is not None:
+            self._entry.rejected.note(connection.client_id, identity.address, identity.username, why)
+        connection.core.end_detail = why
+        self._entry.admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
+
     async def close(self) -> None:
         """Turn away pending and future CONNECTs."""
         self._is_closed = True
@@ -152,11 +175,12 @@ class Authenticator:
             answer = Failure("authentication timed out", is_temporary=True)
         if isinstance(answer, Success):
             await self._wait_for_earlier(connection)
-        if answer is None or self._is_blocked(connection, attempt):
+        if answer is None or self._is_blocked(connection, attempt, answer.mount_point):
             return
         if isinstance(answer, Failure):
             has_method = event.packet.properties.authentication_method is not None
-            self._reject(connection, attempt, reason_of(answer, attempt, has_method), answer.reason)
+            reason = reason_of(answer, attempt, has_method)
+            self._reject(connection, attempt, reason, answer.reason, answer.mount_point)
             return
         if answer.mount_point in self._overtaken.get(connection, ()):
             connection.reject(ReasonCode.SESSION_TAKEN_OVER)
@@ -201,14 +225,13 @@ class Authenticator:
         identity = identity_of(attempt, success)
         if (rejection := self._rejection(identity, success)) is not None:
             reason, why = rejection
-            self._reject(connection, attempt, reason, f"{success.who}: {why}")
+            self._reject(connection, attempt, reason, f"{success.who}: {why}", identity.mount_point)
             return
         if identity.mount_point:
             connection.mount_at(MountPoint(identity.mount_point))
             if (tracer := connection.tracer) is not None:  # only now can a trace of its id know it
                 tracer.connect(replace(event.packet, client_id=connection.client_id), connection.host)
-            if self._is_blocked(connection, replace(attempt, client_id=connection.client_id)):
-                return
+            self.tenants.admit(identity.mount_point, is_stated=identity.credentials_id is None)
         self._overtake(connection, identity)
         if event.packet.properties.authentication_method is not None:
             identity.conversed = attempt
@@ -226,7 +249,7 @@ class Authenticator:
         if success.client_id_prefix and identity.lacks_prefix(success.client_id_prefix):
             why = f"the client id must begin with {success.client_id_prefix!r}"
             return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID, why
-        if identity.mount_point and (why := self.mount_point_conflict(identity)):
+        if why := self._tenant_refusal(identity):
             return ReasonCode.NOT_AUTHORIZED, why
         if not self._entry.admitted.limits.has_room(identity):
             return (
@@ -235,11 +258,14 @@ class Authenticator:
             )
         return None
 
-    def mount_point_conflict(self, identity: Identity) -> str:
-        """Why the mount point of a token or a service is refused; empty if it is not. The database checks its own."""
+    def _tenant_refusal(self, identity: Identity) -> str:
+        """Why what a login says about its tenant is not enough, or not possible; empty if it is accepted."""
+        if not identity.names_tenants and self.tenants.exist and not self._chain.is_open:
+            return f"the login names {NO_TENANT_NAMED}: give it one of them"
+        # The database has checked the mount points of stored credentials.
         if identity.mount_point and identity.credentials_id is None:
             try:
-                self.mount_points.check_stated(identity.mount_point)
+                self.tenants.stored.check_stated(identity.mount_point)
             except InvalidError as error:
                 return str(error)
         return ""
@@ -261,20 +287,34 @@ class Authenticator:
             connection.reject(ReasonCode.UNSPECIFIED_ERROR)
             log.error("Authentication failed unexpectedly", exc_info=error)
 
-    def _is_blocked(self, connection: Connection, attempt: ConnectAttempt) -> bool:
-        """Reject a client if it is blocked, and return whether it is."""
+    def _is_blocked(self, connection: Connection, attempt: ConnectAttempt, mount_point: str | None) -> bool:
+        """Reject a client if it is blocked, and return whether it is. `mount_point` is None while it is unknown."""
         if not self.blocked:
             return False
-        block = self.blocked.find(attempt.client_id, attempt.username, attempt.address or "", epoch_ms())
+        block = self.blocked.find(
+            attempt.client_id, attempt.username, attempt.address or "", epoch_ms(), mount_point
+        )
         if block is not None:
-            self._reject(connection, attempt, ReasonCode.BANNED, f"blocked by {block.subject}")
+            self._reject(
+                connection, attempt, ReasonCode.BANNED, f"blocked by {block.subject}", mount_point or ""
+            )
         return block is not None
 
-    def _reject(self, connection: Connection, attempt: ConnectAttempt, reason: ReasonCode, why: str) -> None:
+    def _reject(
+        self,
+        connection: Connection,
+        attempt: ConnectAttempt,
+        reason: ReasonCode,
+        why: str,
+        mount_point: str = "",
+    ) -> None:
         self._entry.counters.refused += 1
         self._entry.counters.unauthorized += 1
         if self._entry.rejected is not None:
-            self._entry.rejected.note(attempt.client_id, attempt.address or "", attempt.username, why)
+            client_id = (
+                MountPoint(mount_point).client_id(attempt.client_id) if mount_point else attempt.client_id
+            )
+            self._entry.rejected.note(client_id, attempt.address or "", attempt.username, why)
         connection.core.end_detail = why  # not for the client, which must not learn which part was wrong
         connection.reject(reason)
 

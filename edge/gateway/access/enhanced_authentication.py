@@ -104,6 +104,8 @@ class EnhancedAuthentication:
             self._admitted.end(connection, is_over)  # [MQTT-4.12.1-2]
         elif answer.success.mount_point != identity.mount_point:
             self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)  # its session is the old tenant's
+        elif identity.all_tenants and not answer.success.all_tenants:
+            self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)  # a CONNECT tells whether it may stay
         elif connection.core.state is State.CONNECTED:
             renewed = identity_of(attempt, answer.success)
             renewed.conversed = attempt

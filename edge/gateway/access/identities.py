@@ -2,12 +2,13 @@
 
 from dataclasses import dataclass, field
 
+from contracts.wall_clock import epoch_ms
 from edge.mqtt.reason_codes import ReasonCode
 from identity.answers import Failure, Rules, Success
 from identity.attempt import ConnectAttempt
+from identity.block_list import Block, BlockList
 from identity.limits import NO_LIMITS, Limits
 from identity.rules import Permissions
-from sluicemq.formats.mount_points import MountPoint
 
 
 @dataclass(slots=True)
@@ -32,13 +33,16 @@ class Identity:
     limits: Limits = NO_LIMITS
     mount_point: str = ""
     is_id_assigned: bool = False
+    all_tenants: bool = False
 
     @property
-    def client_ids(self) -> tuple[str, ...]:
-        """Its own id, and under a mount point also the cluster's. A block may name either."""
-        if not self.mount_point:
-            return (self.client_id,)
-        return self.client_id, MountPoint(self.mount_point).client_id(self.client_id)
+    def names_tenants(self) -> bool:
+        """Whether its login has a mount point or all tenants."""
+        return bool(self.mount_point) or self.all_tenants
+
+    def block(self, blocked: BlockList) -> Block | None:
+        """The active block that concerns it, if any."""
+        return blocked.find(self.client_id, self.username, self.address, epoch_ms(), self.mount_point)
 
     def lacks_prefix(self, prefix: str) -> bool:
         """Whether credentials with this client id prefix reject it. An assigned id cannot be another client's."""
@@ -66,6 +70,7 @@ def identity_of(attempt: ConnectAttempt, success: Success) -> Identity:
         limits=success.limits,
         mount_point=success.mount_point,
         is_id_assigned=attempt.is_id_assigned,
+        all_tenants=success.all_tenants,
     )
 
 

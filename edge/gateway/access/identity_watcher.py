@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Protocol
 
-from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Authenticator
 from edge.gateway.access.chains import Chains, Rebuilt
@@ -166,7 +165,7 @@ class IdentityWatcher:
             mount_points = MountPoints(self._sources.credentials.mount_points())
         if revisions[Group.BLOCKED] != known.get(Group.BLOCKED):
             blocked = BlockList(self._sources.blocks.list())
-            ended = {connection for connection, who in present if _is_blocked(blocked, who)}
+            ended = {connection for connection, who in present if who.block(blocked)}
         chains = self._sources.chains
         rebuilt = None
         if chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
@@ -185,15 +184,17 @@ class IdentityWatcher:
             self._authenticator.blocked = found.blocked
             for connection, identity in self._admitted:
                 if connection in found.ended or (
-                    connection not in seen and _is_blocked(found.blocked, identity)  # accepted meanwhile
+                    connection not in seen and identity.block(found.blocked)  # accepted meanwhile
                 ):
                     self._admitted.end(connection, ReasonCode.ADMINISTRATIVE_ACTION)
         if found.mount_points is not None:
-            self._authenticator.mount_points = found.mount_points
+            self._authenticator.tenants.stored = found.mount_points
         if found.credentials is not None:
             for connection, identity in self._admitted:
                 self._refresh(connection, identity, found.credentials, asked)
             self._end_surplus(found.credentials)
+        if found.credentials is not None or found.rebuilt is not None:
+            self._authenticator.end_refused()
 
     def _end_surplus(self, found: Mapping[int, Credentials]) -> None:
         for id, credentials in found.items():
@@ -204,8 +205,6 @@ class IdentityWatcher:
     def _refresh(
         self, connection: Connection, identity: Identity, found: Mapping[int, Credentials], asked: set[int]
     ) -> None:
-        if self._authenticator.mount_point_conflict(identity):
-            self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
         id = identity.credentials_id
         if id is None or self._admitted.get(connection) is None:
             return
@@ -217,14 +216,12 @@ class IdentityWatcher:
             self._admitted.end(connection, ReasonCode.ADMINISTRATIVE_ACTION)
         elif identity.lacks_prefix(found[id].client_id_prefix):
             self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
-        elif found[id].rules != identity.rules:
-            self._admitted.change(
-                connection, replace(identity, rules=found[id].rules, limits=found[id].limits)
-            )
-        elif found[id].limits != identity.limits:
-            self._admitted.add(connection, replace(identity, limits=found[id].limits))
+        else:
+            self._renew(connection, identity, found[id])
 
-
-def _is_blocked(blocked: BlockList, who: Identity) -> bool:
-    now_ms = epoch_ms()
-    return any(blocked.find(client_id, who.username, who.address, now_ms) for client_id in who.client_ids)
+    def _renew(self, connection: Connection, identity: Identity, stored: Credentials) -> None:
+        renewed = replace(identity, rules=stored.rules, limits=stored.limits, all_tenants=stored.all_tenants)
+        if renewed.rules != identity.rules:
+            self._admitted.change(connection, renewed)
+        elif renewed != identity:
+            self._admitted.add(connection, renewed)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from contracts.link.port import Link
 from contracts.state_record import Authentication
 from edge.gateway.access.access import Access, load_providers
 from edge.gateway.access.authenticator import Accept
@@ -65,9 +66,9 @@ class RetriedAccess:
             else Failure(str(self._error or "the identity database has not answered yet"))
         )
 
-    async def start(self) -> None:
+    async def start(self, link: Link | None = None) -> None:
         """Wait briefly for the database, and keep trying afterwards. Raises `IdentityError` for a wrong setting."""
-        self._opening = asyncio.create_task(self._keep_trying())
+        self._opening = asyncio.create_task(self._keep_trying(link))
         if (await asyncio.wait([self._opening], timeout=_WAIT))[0]:
             self._opening.result()
         elif self._error is not None and not isinstance(self._error, DatabaseUnavailableError):
@@ -100,21 +101,21 @@ class RetriedAccess:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._access.close(), _WAIT)
 
-    async def _keep_trying(self) -> None:
+    async def _keep_trying(self, link: Link | None) -> None:
         while self._access is None:
             try:
-                self._access = await self._open()
+                self._access = await self._open(link)
             except IdentityError as error:
                 if str(error) != str(self._error):
                     log.warning("Rejecting all clients until the identity database is loaded: %s", error)
                 self._error = error
                 await asyncio.sleep(_RETRY)
 
-    async def _open(self) -> Access:
+    async def _open(self, link: Link | None) -> Access:
         chain, database, chains = await to_daemon_thread(partial(load_providers, self._url))
         access = self._create(chain, database, chains=chains)
         try:
-            await access.start()
+            await access.start(link)
         except BaseException:
             await access.close()
             raise

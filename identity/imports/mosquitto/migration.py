@@ -15,10 +15,12 @@ from identity.imports.disk_collections import DiskDict, DiskList
 from identity.imports.import_report import ImportReport
 from identity.imports.mosquitto.acl_file import AclFile
 from identity.imports.mosquitto.lines import read_lines
+from identity.mounted_rules import check_moved_rules, with_rules_under
 from identity.passwords import check_hash
 from identity.patterns import USERNAME
 from identity.rules import placeholders
 from identity.stored_credentials import StoredCredentials
+from identity.tenant_choice import NO_CHOICE, TenantChoice
 from sluicemq.formats.topics import stays_within_level
 
 _MAX_NAMED = 10
@@ -26,9 +28,17 @@ _SUBJECT = re.compile(r"(?:\A|,)CN=")
 
 
 def import_mosquitto(
-    repository: StoredCredentials, passwords: Lines, acl: Lines | None = None, *, dry_run: bool = False
+    repository: StoredCredentials,
+    passwords: Lines,
+    acl: Lines | None = None,
+    *,
+    dry_run: bool = False,
+    tenant: TenantChoice = NO_CHOICE,
 ) -> ImportReport:
     """Store all users of the decoded files, or none. Without `acl`, stored rules are kept.
+
+    The mount point in `tenant` is that of the Mosquitto listener. Mosquitto checks its rules against the mounted topic,
+    so they are translated to the clients' own names.
 
     Raises:
         InvalidError: Lines are malformed or cannot be expressed; the message has their numbers.
@@ -39,19 +49,17 @@ def import_mosquitto(
     batch = CredentialsImport(repository, allow_no_password=True)  # for anonymous clients
     without_rights: DiskList[str] = DiskList()
 
-    def rules_of(acl_file: AclFile, name: str) -> Rules:
-        rules = _rules(acl_file, name)
-        if not _allows_something(rules):
+    def add(number: int, name: str, user: Credentials, file: str) -> None:
+        placed = _placed(user, _rules(acl_file, name) if acl_file else None, tenant)
+        batch.add(number, placed, file=file, is_tenant_named=bool(tenant))
+        if acl_file is None:
+            check_moved_rules(user, placed)
+        elif not _allows_something(placed.rules):
             without_rights.append(name)
-        return rules
 
     def read_user(number: int, line: str) -> None:
         user = _user(line, batch.stored)
-        batch.add(
-            number,
-            replace(user, rules=rules_of(acl_file, user.name)) if acl_file else user,
-            file="password file",
-        )
+        add(number, user.name, user, "password file")
         without_password.pop(user.name, None)
 
     read_lines(passwords, "password file", read_user)
@@ -64,18 +72,34 @@ def import_mosquitto(
         }
         for name, number in without_password.items():
             try:
-                _add_without_password(batch, number, name, rules_of(acl_file, name), certificates.get(name))
+                add(number, name, _without_password(batch, number, name, certificates.get(name)), "ACL file")
             except (InvalidError, EntryExistsError) as error:
                 raise type(error)(f"ACL file line {number}: {error}") from None
-        _add_anonymous(batch, acl_file.anonymous_line, acl_file.rules(None))
+        _add_anonymous(batch, acl_file.anonymous_line, acl_file.rules(None), tenant)
     if count := len(without_rights):
         names = ", ".join(map(repr, without_rights[:_MAX_NAMED]))
         more = f" and {count - _MAX_NAMED:,} more" if count > _MAX_NAMED else ""
+        where = f" under {tenant.mount_point}/" if tenant.mount_point else ""
         batch.report.warnings.append(
-            f"the ACL file leaves {names}{more} without rights to publish or receive: add `user` and `topic` "
+            f"the ACL file leaves {names}{more} without rights to publish or receive{where}: add `user` and `topic` "
             "lines, or omit --acl if Mosquitto has no acl_file"
         )
     return batch.finish(dry_run=dry_run)
+
+
+def _placed(user: Credentials, acl_rules: Rules | None, tenant: TenantChoice) -> Credentials:
+    """The user in the import's tenant, with the rules of the ACL file if there is one."""
+    if tenant:
+        user = replace(user, mount_point=tenant.mount_point, all_tenants=tenant.all_tenants)
+    elif user.mount_point:
+        raise EntryExistsError(
+            f"the stored credentials {user.name!r} are those of the tenant {user.mount_point!r}: give "
+            "--mount-point if this is that tenant's file, or else rename the user"
+        )
+    if acl_rules is None:
+        return user
+    user = replace(user, rules=acl_rules)
+    return with_rules_under(user) if user.mount_point else user
 
 
 def _allows_something(rules: Rules) -> bool:
@@ -101,10 +125,10 @@ def _user(line: str, stored: Mapping[str, Credentials]) -> BasicCredentials:
     return replace(user, password_hash=password_hash)
 
 
-def _add_without_password(
-    batch: CredentialsImport, line: int, name: str, rules: Rules, certificate: X509Credentials | None
-) -> None:
-    """Give the rules to the user's stored credentials, or else to a certificate with its name."""
+def _without_password(
+    batch: CredentialsImport, line: int, name: str, certificate: X509Credentials | None
+) -> Credentials:
+    """Who gets the rules of such a user: its stored credentials, or else a certificate with its name."""
     user = batch.stored.get(name)
     if user is None or getattr(user, "username", None) != name:
         if user is not None and certificate is None:
@@ -117,21 +141,29 @@ def _add_without_password(
                 f"ACL file line {line}: {name!r} is not in the password file, so its rules go to a client "
                 "certificate with that common name: enable the provider x509, or remove the user if it is obsolete"
             )
-    batch.add(line, replace(user, rules=rules), file="ACL file")
+    return user
 
 
-def _add_anonymous(batch: CredentialsImport, line: int, rules: Rules) -> None:
+def _add_anonymous(batch: CredentialsImport, line: int, rules: Rules, tenant: TenantChoice) -> None:
     stored = batch.stored.get(ANONYMOUS)
-    if _allows_something(rules):
+    new = _placed(BasicCredentials(name=ANONYMOUS), rules, tenant)
+    is_this_tenants = stored is not None and is_anonymous(stored) and stored.mount_point == tenant.mount_point
+    if _allows_something(new.rules):
         if stored is not None and not is_anonymous(stored):
             raise _taken(ANONYMOUS)
+        if stored is not None and not is_this_tenants:
+            batch.report.warnings.append(
+                f"ACL file line {line}: the rules for clients without a user name are skipped, because the "
+                f"cluster has one login for those, and {ANONYMOUS!r} is not this tenant's"
+            )
+            return
         batch.report.warnings.append(
             f"the credentials {ANONYMOUS!r} have the rules for clients without a user name: if mosquitto.conf has "
             "`allow_anonymous true`, add the provider anonymous, as in SLUICEMQ_AUTH_PROVIDERS=basic,anonymous"
         )
-    elif stored is None or not is_anonymous(stored):
+    elif not is_this_tenants:
         return
-    batch.add(line, replace(stored or BasicCredentials(name=ANONYMOUS), rules=rules), file="ACL file")
+    batch.add(line, _placed(stored or new, rules, tenant), file="ACL file", is_tenant_named=bool(tenant))
 
 
 def _taken(name: str) -> EntryExistsError:

@@ -150,7 +150,7 @@ def test_an_export_has_no_secrets_and_imports_unchanged(admin):
     exported = admin.get("/credentials.csv")
     assert "argon2" not in exported.text
     assert admin.post("/credentials/import", content=exported.content).json()["replaced"] == 1
-    assert admin.get("/credentials").json()["items"] == [created]
+    assert admin.get("/credentials").json()["items"] == [created | {"revision": created["revision"] + 1}]
 
 
 def test_the_state_and_limits_change_only_when_they_are_given(admin):

@@ -51,9 +51,14 @@ def test_a_tenant_shows_its_usage_beside_its_limits(admin):
 @pytest.mark.usefixtures("two_tenants")
 def test_a_program_that_knows_no_mount_points_keeps_them(admin):
     given = {"kind": "x509", "name": "acme", "common_name": "renamed"}
-    assert admin.put("/credentials/acme", json=given).json()["mount_point"] == "acme"
-    assert admin.put("/credentials/acme", json=given | {"mount_point": "acme2/x"}).status_code == 422
-    assert admin.put("/credentials/acme", json=given | {"mount_point": None}).json()["mount_point"] is None
+    saved = admin.put("/credentials/acme", json=given).json()
+    assert saved["mount_point"] == "acme"
+    path = f"/credentials/acme?revision={saved['revision']}"
+    for mount_point in "acme2/x", "ACME2", None:
+        assert admin.put(path, json=given | {"mount_point": mount_point}).status_code == 422
+    saved = admin.put(path, json=given | {"all_tenants": True}).json()
+    assert (saved["mount_point"], saved["all_tenants"]) == (None, True)
+    assert admin.put("/credentials/acme", json=given | {"mount_point": None}).json()["all_tenants"]
 
 
 @pytest.mark.usefixtures("two_tenants")

@@ -61,6 +61,7 @@ def test_json_is_exact_and_has_no_secret(sluicemq):
             "limits": {"connections": None, "publish_rate": None, "subscriptions": None},
             "rules": {"publish": [], "subscribe": None},
             "mount_point": None,
+            "all_tenants": False,
             "client_id_prefix": None,
         }
     ]
@@ -107,6 +108,7 @@ def test_blocks(sluicemq):
         {
             "subject": "client-id",
             "value": NAMES[900],
+            "mount_point": None,
             "is_pattern": False,
             "reason": "",
             "expires_at_ms": None,

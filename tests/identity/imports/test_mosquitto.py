@@ -21,6 +21,7 @@ from identity.imports.mosquitto.migration import import_mosquitto
 from identity.passwords import hash_password, scram_verifiers
 from identity.rules import Permissions
 from identity.stored_credentials import StoredCredentials
+from identity.tenant_choice import TenantChoice
 
 needs_mosquitto = pytest.mark.skipif(not shutil.which("mosquitto"), reason="Mosquitto is not installed")
 
@@ -99,12 +100,13 @@ def test_argon2id_with_the_parameters_of_mosquitto(repository):
 
 
 @contextmanager
-def running_mosquitto(folder, acl):
+def running_mosquitto(folder, acl, mount_point=""):
     """It accepts any user name, as if a certificate had proven it."""
     (port,) = free_ports(1)
     (folder / "acl").write_text(acl)
     (folder / "conf").write_text(
         f"user {getpass.getuser()}\nlistener {port} 127.0.0.1\nallow_anonymous true\nacl_file {folder}/acl\n"
+        + (f"mount_point {mount_point}/\n" if mount_point else "")
     )
     with subprocess.Popen(
         [shutil.which("mosquitto"), "-c", folder / "conf"], stderr=subprocess.PIPE
@@ -122,14 +124,14 @@ def allowed_by_mosquitto(port, user, topics):
     client = Client(CallbackAPIVersion.VERSION2, "c1", protocol=MQTTv5)
     client.on_connect = client.on_publish = lambda *args: replies.put(args[3])
     client.on_subscribe = client.on_unsubscribe = client.on_connect
-    client.on_message = lambda *args: readable.add(args[2].topic)
+    client.on_message = lambda *args: readable.add(args[2].payload.decode())  # the topic may be mounted
     client.username_pw_set(user)
     client.connect("127.0.0.1", port)
     client.loop_start()
     try:
         assert not replies.get(timeout=30).is_failure
         for topic in topics:
-            client.publish(topic, b"x", qos=1, retain=True)
+            client.publish(topic, topic, qos=1, retain=True)
             if not replies.get(timeout=30).is_failure:
                 writable.add(topic)
         client.subscribe([(filter, 0) for filter in FILTERS])
@@ -142,11 +144,11 @@ def allowed_by_mosquitto(port, user, topics):
     return writable, readable
 
 
-def assert_decisions_equal(repository, folder, acl, users, topics):
+def assert_decisions_equal(repository, folder, acl, users, topics, mount_point=""):
     """The first user retains a message on every topic. Returns how many topics the others may read."""
     stored = {credentials.name: credentials.rules for credentials in repository.list()}
     count = 0
-    with running_mosquitto(folder, acl) as port:
+    with running_mosquitto(folder, acl, mount_point) as port:
         for user in users:
             writable, readable = allowed_by_mosquitto(port, user, topics)
             count += len(readable) * (user != users[0])
@@ -165,6 +167,16 @@ def assert_decisions_equal(repository, folder, acl, users, topics):
 def test_decisions_equal_those_of_mosquitto(repository, tmp_path):
     import_mosquitto(repository, password_file(tmp_path, ["admin", "anna", "unlisted"]), ACL)
     assert assert_decisions_equal(repository, tmp_path, ACL, [*USERS, None], TOPICS)
+
+
+@pytest.mark.integration
+@needs_mosquitto
+@pytest.mark.parametrize("mount_point", ["a", "anna"])
+def test_under_a_mount_point_decisions_equal_those_of_its_listener(repository, tmp_path, mount_point):
+    acl = f"{ACL}topic deny +/+/secret/#\npattern write a/%u/%c/#\n"
+    topics = [topic for topic in (*TOPICS, "secret", "anna/c1", "anna/c2") if not topic.startswith("$")]
+    import_mosquitto(repository, f"anna:{HASH}", acl, tenant=TenantChoice(mount_point))
+    assert assert_decisions_equal(repository, tmp_path, acl, [*USERS[:3], None], topics, mount_point)
 
 
 def random_acl(rng):

@@ -1,0 +1,27 @@
+"""What a user says about the tenant of credentials."""
+
+from dataclasses import dataclass
+
+from identity.errors import InvalidError
+from identity.mount_points import typed_mount_point
+
+
+@dataclass(frozen=True, slots=True)
+class TenantChoice:
+    """A mount point, all tenants, or neither. With neither it is false."""
+
+    mount_point: str = ""
+    all_tenants: bool = False
+
+    def __bool__(self) -> bool:
+        return bool(self.mount_point) or self.all_tenants
+
+    @classmethod
+    def typed(cls, mount_point: str | None, all_tenants: bool) -> TenantChoice:
+        """From what a user has written. Raises `InvalidError`."""
+        if mount_point and all_tenants:
+            raise InvalidError("both a mount point and all tenants are named: choose one of them")
+        return cls(typed_mount_point(mount_point), all_tenants)
+
+
+NO_CHOICE = TenantChoice()
