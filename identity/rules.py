@@ -7,7 +7,7 @@ A wider subscription, such as `$SYS/#`, is granted, and `Permissions.may_receive
 """
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from enum import StrEnum
 from functools import lru_cache
@@ -15,6 +15,7 @@ from typing import ClassVar
 
 from contracts.delayed_record import parse_delayed
 from identity.answers import Rules
+from identity.derived_topics import derived_filters, names_integrations
 from identity.errors import InvalidError
 from identity.filter_rules import DENY, PLACEHOLDER, WITHHOLD, check_filter, fill_filter, split_rule
 from identity.patterns import PATTERN_CACHE_SIZE, check_pattern, fill, matches, placeholders_of
@@ -128,8 +129,8 @@ class Permissions:
 
     def __init__(self, rules: Rules, client_id: str, username: str | None) -> None:
         """`rules` must be validated; `client_id` and `username` replace their placeholders."""
-        self._publish = _RuleList(rules.publish, matches, client_id, username)
-        self._subscribe = _RuleList(rules.subscribe, allows, client_id, username)
+        self._publish = _RuleList(rules.publish, Action.PUBLISH, client_id, username)
+        self._subscribe = _RuleList(rules.subscribe, Action.SUBSCRIBE, client_id, username)
         self.published: dict[str, str] = {}
         """Cache of allowed topic → rule; hot paths check it before calling `publish`."""
         self.withholds = WITHHOLD in (rules.subscribe or ())
@@ -236,17 +237,19 @@ _Allowed = tuple[str, Callable[[str, str], bool], str]
 class _RuleList:
     """The rules for one action, with a client's names substituted."""
 
-    __slots__ = ("_allowed", "_denied")
+    __slots__ = ("_allowed", "_denied", "_is_for_reading")
 
     def __init__(
         self,
         rules: Sequence[str] | None,
-        match_pattern: Callable[[str, str], bool],
+        action: Action,
         client_id: str,
         username: str | None,
     ) -> None:
         self._allowed: list[_Allowed] = []
         self._denied: list[str] = []
+        self._is_for_reading = action is Action.SUBSCRIBE
+        match_pattern = allows if self._is_for_reading else matches
         for rule in (EVERYTHING,) if rules is None else rules:
             if rule == WITHHOLD:
                 continue
@@ -284,8 +287,19 @@ class _RuleList:
 
     def _denies_any(self, filter: str) -> bool:
         """A rule against `$SYS` topics also holds for the tenants' own."""
+        if not filter.startswith("$"):
+            return any(overlaps(denied, filter) for denied in self._denied)
         names = (filter, *tenants_system_names(filter))
-        return any(overlaps(denied, name) for denied in self._denied for name in names)
+        return any(
+            overlaps(denied, name) for denied in (*self._denied, *self._denied_copies()) for name in names
+        )
+
+    def _denied_copies(self) -> Iterator[str]:
+        """Derived at each check of a reserved topic, which is rare, so that a client holds no further filters."""
+        if self._is_for_reading:
+            is_unnamed = not any(names_integrations(rule) for rule, _, _ in self._allowed)
+            for denied in self._denied:
+                yield from derived_filters(denied, with_dead_letters=is_unnamed)
 
     def _denies_all(self, filter: str) -> bool:
         return any(covers(denied, filter) for denied in self._denied)
