@@ -49,6 +49,9 @@ class ListenerSection(Section):
     """Overrides `proxied` for the WebSocket listener."""
     ws_max_connections: Annotated[int, Field(ge=0), Env("SLUICEMQ_WS_MAX_CONNECTIONS")] = 0
     """Concurrent WebSocket connections, handshakes included; more are closed at once. 0 for no limit."""
+    ws_origins: Names = ()
+    """Comma-separated origins, such as `https://app.example`, whose web pages may use a WebSocket listener without
+    authentication; `*` for all. Pages from loopback or from the listener's own address always may."""
 
     proxied: Annotated[bool, Env("MQTT_PROXY_PROTOCOL_ENABLED")] = False
     """Require a PROXY protocol header on all listeners."""

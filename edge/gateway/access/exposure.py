@@ -30,7 +30,7 @@ class Exposure:
         exposed = tuple(
             address
             for kind, address in self._addresses().items()
-            if not self._authenticates(kind) and not _is_loopback(address.rpartition(":")[0])
+            if not self.authenticates(kind) and not _is_loopback(address.rpartition(":")[0])
         )
         if exposed and exposed != self._exposed:
             log.warning(
@@ -40,7 +40,8 @@ class Exposure:
         self._exposed = exposed
         return exposed
 
-    def _authenticates(self, kind: str) -> bool:
+    def authenticates(self, kind: str) -> bool:
+        """Whether a type of listener authenticates its clients now."""
         return bool(self._authentication().providers) or self._client_auth.get(kind) is ClientAuth.REQUIRED
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
@@ -44,6 +45,8 @@ class Listeners:
         self._admission = admission
         self._open: list[GuardedPort] = []
         self.descriptors = DescriptorBudget(self._open, admission, counters)
+        self.authenticates: Callable[[str], bool] = lambda _listener: False
+        """Whether a type of listener authenticates its clients now. Otherwise it refuses foreign web pages."""
         self._watch: asyncio.TimerHandle | None = None
         # Twice a packet, so that a slightly oversize one gets the MQTT reason code 0x95.
         self._maximum_message_size = 2 * max_packet_size
@@ -89,12 +92,12 @@ class Listeners:
             where["tls"] = _address_fields(self.tls)
         if config.ws_enabled:
             self.websocket = await self._listen(
-                self._websocket, config.ws_host, config.ws_port, self._guards_of_websocket
+                partial(self._websocket, "ws"), config.ws_host, config.ws_port, self._guards_of_websocket
             )
             where["websocket"] = _address_fields(self.websocket) | {"path": WEBSOCKET_PATH}
         if self._guards_of_wss is not None:
             self.wss = await self._listen(
-                self._websocket, config.wss_host, config.wss_port, self._guards_of_wss
+                partial(self._websocket, "wss"), config.wss_host, config.wss_port, self._guards_of_wss
             )
             where["wss"] = _address_fields(self.wss) | {"path": WEBSOCKET_PATH}
         if self._certificates and config.certificates_interval:
@@ -161,9 +164,14 @@ class Listeners:
         connection = self._connection()
         return connection, connection
 
-    def _websocket(self) -> tuple[Connection, asyncio.Protocol]:
+    def _websocket(self, listener: str) -> tuple[Connection, asyncio.Protocol]:
         connection = self._connection()
-        return connection, WebSocket(connection, self._maximum_message_size)
+        return connection, WebSocket(
+            connection,
+            self._maximum_message_size,
+            self._config.ws_origins,
+            lambda: self.authenticates(listener),
+        )
 
     async def _listen(self, shell: Shell, host: str, port: int, guards: Guards) -> tuple[str, int]:
         guarded = GuardedPort(guards, shell, self._counters, self._admission, self.descriptors.make_room)

@@ -2,6 +2,7 @@
 
 from ipaddress import ip_network
 from typing import Self
+from urllib.parse import urlsplit
 
 from pydantic import field_validator, model_validator
 
@@ -9,6 +10,7 @@ from configuration.sections.listeners import ListenerSection, TlsSection
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.addresses import Networks
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
+from edge.gateway.listeners.origins import ANY_ORIGIN
 
 _LISTENERS = ("tcp", "tls", "ws", "wss")
 WEBSOCKET_PATH = "/mqtt"
@@ -83,6 +85,19 @@ class ListenerSettings(ListenerSection, TlsSection):
                     f"{name!r} is no address: write one, or a network such as 10.1.0.0/16"
                 ) from None
         return names
+
+    @field_validator("ws_origins")
+    @classmethod
+    def _origins_are_as_browsers_send_them(cls, given: tuple[str, ...]) -> tuple[str, ...]:
+        origins = tuple(origin.lower().removesuffix("/") for origin in given)
+        for origin in origins:
+            parts = urlsplit(origin)
+            is_plain = parts.netloc and origin == f"{parts.scheme}://{parts.netloc}" and "*" not in origin
+            if not is_plain and origin not in (ANY_ORIGIN, "null"):
+                raise ValueError(
+                    f"{origin!r} is no origin: write one such as https://app.example:8443, or * for all"
+                )
+        return origins
 
     @field_validator("preferred_clients")
     @classmethod

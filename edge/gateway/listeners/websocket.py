@@ -4,7 +4,9 @@ It is the socket's protocol and the connection's transport, so deadlines and bac
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+import logging
+import time
+from collections.abc import Callable, Collection, Sequence
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -17,6 +19,12 @@ from websockets.server import ServerProtocol
 from websockets.typing import Subprotocol
 
 from edge.gateway.connections.connection import Connection
+from edge.gateway.listeners.origins import is_foreign
+from edge.mqtt.states import State as MqttState
+from telemetry.log_throttle import LogThrottle
+
+log = logging.getLogger(__name__)
+_refusals_log = LogThrottle(10.0)
 
 _CLOSE_TIMEOUT = 5.0  # seconds for a client to complete the closing handshake
 _REQUEST_BYTES = 16_384  # of an upgrade request; browsers with full cookie jars stay below
@@ -31,9 +39,12 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
     """The transport of one connection. It serves any path, and messages up to `maximum_message_size` bytes."""
 
     __slots__ = (
+        "_authenticates",
         "_connection",
         "_is_closing",
+        "_is_foreign",
         "_is_slow",
+        "_origins",
         "_pong",
         "_requested",
         "_timer",
@@ -42,8 +53,18 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         "admit_forwarded",
     )
 
-    def __init__(self, connection: Connection, maximum_message_size: int) -> None:
+    def __init__(
+        self,
+        connection: Connection,
+        maximum_message_size: int,
+        origins: Collection[str],
+        authenticates: Callable[[], bool],
+    ) -> None:
+        """While `authenticates` is false, it refuses the web pages that `is_foreign` finds outside `origins`."""
         super().__init__()
+        self._origins = origins
+        self._authenticates = authenticates
+        self._is_foreign = False
         self._connection = connection
         # No compression: its window would be most of an idle connection's memory.
         self._websocket = ServerProtocol(
@@ -75,6 +96,9 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         elif websocket.state is State.CONNECTING:
             self._requested += len(data)
             self._handshake(events)
+        elif self._is_foreign and self._has_lost_its_right():
+            websocket.fail(CloseCode.POLICY_VIOLATION, "this web page may not connect")
+            self._end()
         else:
             self._take_frames(cast("list[Frame]", events))
 
@@ -193,6 +217,10 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         ):
             # The library raises an exception when it quotes such a value.
             return self._websocket.reject(HTTPStatus.BAD_REQUEST, "Upgrade headers must be ASCII.\n")
+        if (origin := self._foreign_origin(request.headers)) is not None:
+            self._is_foreign = True
+            if not self._authenticates():
+                return self._refuse_origin(origin)
         if self.admit_forwarded is not None:
             peer = self._connection.origin or self.get_extra_info("peername")
             if not self.admit_forwarded(self._connection, peer, request.headers.get_all("X-Forwarded-For")):
@@ -200,6 +228,25 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
                     HTTPStatus.TOO_MANY_REQUESTS, "This address connects too often.\n"
                 )
         return self._websocket.accept(request)
+
+    def _foreign_origin(self, headers: Headers) -> str | None:
+        host, agent = (", ".join(headers.get_all(name)) for name in ("Host", "User-Agent"))
+        own_address = self.get_extra_info("sockname", ("",))[0]
+        origins = headers.get_all("Origin")
+        return next(
+            (origin for origin in origins if is_foreign(origin, host, agent, own_address, self._origins)),
+            None,
+        )
+
+    def _refuse_origin(self, origin: str) -> Response:
+        remedy = "enable authentication, or add its origin to SLUICEMQ_WS_ORIGINS"
+        if _refusals_log.allows(time.monotonic()):  # a browser does not show the response to the page
+            log.warning("Refused a WebSocket from the web page %r: %s", origin[:200], remedy)
+        return self._websocket.reject(HTTPStatus.FORBIDDEN, f"This web page may not connect: {remedy}.\n")
+
+    def _has_lost_its_right(self) -> bool:
+        """Whether authentication was switched off between a foreign page's handshake and its CONNECT."""
+        return self._connection.core.state is not MqttState.CONNECTED and not self._authenticates()
 
     def _reject(self, response: Response) -> None:
         if response.status_code == HTTPStatus.SWITCHING_PROTOCOLS:

@@ -43,6 +43,7 @@ class Monitoring:
         self._clients = clients
         self._access = access
         self._exposure = Exposure(config, lambda: listeners.addresses, self._authentication)
+        listeners.authenticates = self._exposure.authenticates
         self._remote: RemoteStatus | None = None
         if coordinator is None:
             kafka = round_trip(config.connection)

@@ -71,7 +71,7 @@ class FakeGateway:
 
     def over_websocket(self) -> WebSocket:
         """The same."""
-        return WebSocket(self.over_tcp(), MESSAGE_BYTES)
+        return WebSocket(self.over_tcp(), MESSAGE_BYTES, (), lambda: True)
 
     def about_to_read(self) -> None:
         self.read.put_nowait(None)
