@@ -2,10 +2,11 @@
 
 import fcntl
 import os
+import stat
 import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import Path
@@ -135,8 +136,20 @@ def _sqlite(url: URL) -> Engine:
         raise StoreUrlError("an SQLite store needs a file: use a URL such as sqlite:///store.db")
     if not (folder := Path(url.database).parent).is_dir():
         raise StoreUrlError(f"the store directory {folder} does not exist: create it")
+    _close_to_others(Path(url.database))
     # Losing the last transactions is safe: the position rolls back with them, and the sink replays from there.
     return sqlite(url, "NORMAL")
+
+
+def _close_to_others(path: Path) -> None:
+    """SQLite would create the file readable by all users. Its other files get the same permissions."""
+    with suppress(OSError):  # it exists, or SQLite will report why it cannot
+        path.touch(0o600, exist_ok=False)  # opening an existing file would release this process's locks on it
+    with suppress(OSError):  # it belongs to somebody else
+        if (
+            path.stat().st_mode & stat.S_IRWXO
+        ):  # the default, whereas a group's access alone is somebody's choice
+            path.chmod(0o600)
 
 
 def reading(engine: Engine) -> Engine:

@@ -1,4 +1,4 @@
-"""The layout and lock of an embedded stack's data folder.
+"""The layout and lock of an embedded stack's data folder, which only its owner can enter.
 
 DIR/lock           held while a stack runs on DIR; contains the supervisor's process id
 DIR/cluster.json   the Kafka cluster and topic prefix that the stored offsets refer to
@@ -15,7 +15,9 @@ DIR/statistics.db  the history of the gateways' counters
 """
 
 import fcntl
+import logging
 import os
+import stat
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -23,6 +25,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from admin.errors import AdminError, UsageError
+
+log = logging.getLogger(__name__)
 
 KAFKA_FOLDER = "kafka"
 SECONDS_TO_CLEAR = 10.0
@@ -105,15 +109,16 @@ class DataFolder:
 
 @contextmanager
 def locked_data_folder(path: Path) -> Iterator[DataFolder]:
-    """Create the folder if needed, and lock it until the block exits.
+    """Create the folder if needed, make it private, and lock it until the block exits.
 
     Raises:
-        UsageError: It cannot be created or written.
+        UsageError: It cannot be created or written, or all users share it.
         AdminError: Another stack is using it.
     """
     path = path.absolute()
     try:
-        path.mkdir(parents=True, exist_ok=True)
+        path.mkdir(stat.S_IRWXU, parents=True, exist_ok=True)
+        _make_private(path)
         lock = os.open(path / "lock", os.O_RDWR | os.O_CREAT, 0o644)
     except OSError as error:
         raise UsageError(
@@ -128,6 +133,21 @@ def locked_data_folder(path: Path) -> Iterator[DataFolder]:
     finally:
         # A reaper that is still running holds the lock through its own copy of the descriptor.
         os.close(lock)
+
+
+def _make_private(path: Path) -> None:
+    """Kafka and Valkey create their files readable by all, so the folder has to keep other users out."""
+    mode = path.stat().st_mode
+    if mode & stat.S_ISVTX:  # such as /tmp, which root could take from everybody else
+        raise UsageError(f"The data folder {path} is shared by all users: give a new folder inside it.")
+    if mode & (stat.S_IRWXG | stat.S_IRWXO):
+        try:
+            path.chmod(mode & stat.S_IRWXU)
+        except PermissionError:  # a mounted volume that belongs to somebody else
+            log.warning(
+                "Cannot make the data folder %s private: give a new folder inside it",
+                path,
+            )
 
 
 def _acquire(lock: int, path: Path) -> None:

@@ -82,6 +82,7 @@ class ReplayFolder:
                     f"{self.path} belongs to another replay: choose another directory, or remove it"
                 )
             return dict(found["offsets"])
+        Path(self.path).mkdir(0o770, parents=True, exist_ok=True)  # other users may not read its messages
         shutil.rmtree(Path(self.path) / _CHECKPOINT, ignore_errors=True)
         source = KafkaTopics(request.source)
         offsets: dict[str, dict[str, int]] = {}

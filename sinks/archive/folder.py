@@ -43,12 +43,17 @@ class Folder:
         self._context = self._jvm.org.apache.hadoop.fs.FileContext.getFileContext(
             self._root.toUri(), configuration
         )
-        self._files.mkdirs(self._root)
         # Spark expects paths without percent-encoding.
         self._text = str(self._root.toString()).rstrip("/")
         self._url = str(self._root.toUri().toString()).rstrip("/")
         scheme = self._root.toUri().getScheme()
         self._local = Path(self._root.toUri().getPath()) if scheme == "file" else None
+        if self._local is not None:
+            with suppress(OSError):  # Hadoop reports it below
+                self._local.mkdir(
+                    0o770, parents=True
+                )  # a group may read, as the umask allows, but no other user
+        self._files.mkdirs(self._root)
 
     def list(self, path: str = "") -> Iterator[FoundFile]:
         """List files recursively, unordered; a missing path yields nothing."""

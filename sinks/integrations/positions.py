@@ -118,7 +118,7 @@ class PositionFile:
 @contextmanager
 def locked_folder(folder: Path, seconds: float = _LOCK_SECONDS) -> Iterator[None]:
     """Create the checkpoint folder, and keep other jobs out of it. Raises `SinkError` or `OSError`."""
-    (folder / SCRATCH).mkdir(parents=True, exist_ok=True)
+    (folder / SCRATCH).mkdir(0o700, parents=True, exist_ok=True)
     deadline = time.monotonic() + seconds
     with (folder / "job.lock").open("a") as lock:
         while True:

@@ -61,3 +61,20 @@ def test_a_file_where_the_folder_should_be(tmp_path: Path, below: str) -> None:
         locked_data_folder(file / below),
     ):
         pass
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_other_users_cannot_enter_the_folder(tmp_path: Path, exists: bool) -> None:
+    folder = tmp_path / "data"
+    if exists:
+        folder.mkdir()
+        folder.chmod(0o755)
+    with locked_data_folder(folder):
+        assert folder.stat().st_mode & 0o777 == 0o700
+
+
+def test_a_folder_that_all_users_share_is_rejected_unchanged(tmp_path: Path) -> None:
+    tmp_path.chmod(0o1777)
+    with pytest.raises(UsageError, match="shared by all users"), locked_data_folder(tmp_path):
+        pass
+    assert (tmp_path.stat().st_mode & 0o7777, list(tmp_path.iterdir())) == (0o1777, [])
