@@ -13,7 +13,7 @@ from contracts.will_record import Will
 from coordinator.publishing.delayed_publisher import SpooledMessage
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import PUBLISHED_AT, TRACE, Headers, first, text
-from sluicemq.formats.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state
+from sluicemq.formats.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state, is_system_topic
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, validate_topic
 
 _PLAIN_HEADERS = len(encode_headers(PublishRecord("", b"")))
@@ -85,7 +85,8 @@ def _dated(record: PublishRecord, forwarded: Headers, at_ms: int) -> Headers:
 
 def _check_topic(topic: str, client_id: str, node: str) -> None:
     validate_topic(topic)
-    if topic.startswith(_RESERVED):
+    # An edge has checked a tenant's own `$SYS` topics. Nobody has checked the inbox.
+    if topic.startswith(_RESERVED) or (not node and is_system_topic(topic)):
         is_own = topic.startswith(f"{BROKERS}/{node}/") or is_bridge_state(topic, client_id)
         if not (node and is_own):
             raise RecordError(f"the topic {topic[:80]!r} is reserved")

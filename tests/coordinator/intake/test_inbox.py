@@ -19,6 +19,7 @@ INVALID = [
     (b"\xff", "not UTF-8", {}),
     ("a/+", "wildcard", {}),
     ("$SYS/mine", "reserved", {}),
+    ("$tenant/acme/$SYS/clients/pump/state", "reserved for a tenant's presence", {}),
     ("$delayed/soon/a", "no delay", {}),
     ("a", "no such QoS", {"qos": "3"}),
     ("a", bytes(2 << 20), {}),
