@@ -99,9 +99,9 @@ def list_dead_letters(
 
 @router.get("/{offset}")
 def read_dead_letter(
-    name: PathName, offset: Annotated[int, Path(ge=0, lt=_MAX_OFFSET)], _: Viewer, cluster: NeedsCluster
+    name: PathName, offset: Annotated[int, Path(ge=0, lt=_MAX_OFFSET)], _: Operator, cluster: NeedsCluster
 ) -> WholeDeadLetterModel:
-    """Read a dead letter with its payload and properties."""
+    """Read a dead letter with its payload and properties. Like other live messages, it is hidden from viewers."""
     letter = cluster.dead_letters(name).at(offset)
     document = letter.document
     return WholeDeadLetterModel(

@@ -54,7 +54,7 @@ class _Letters:
                 Column("Topic", _topic),
                 Column("Reason", lambda row: row["error"]),
             ),
-            (Action("Read", self._read), *([Action("Resend", self._ask)] if view.may_change else [])),
+            (Action("Read", self._read), Action("Resend", self._ask)) if view.may_change else (),
             empty="No dead letters.",
             search=None,
         )

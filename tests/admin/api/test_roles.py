@@ -25,6 +25,8 @@ ADMINISTRATORS = {
     ("PUT", "/authentication/order"), ("DELETE", "/authentication/order"),
     ("PUT", "/authentication/providers/{name}"), ("DELETE", "/authentication/providers/{name}"),
 }  # fmt: skip
+OPERATORS = {("GET", "/integrations/{name}/dead-letters/{offset}")}
+"""Routes with GET that a viewer may not call."""
 
 
 def routes(services: Services) -> Iterator[tuple[str, str]]:
@@ -40,6 +42,8 @@ def needed(method: str, path: str) -> UserRole:
     """The least role for a route."""
     if (method, path) in ADMINISTRATORS:
         return UserRole.ADMINISTRATOR
+    if (method, path) in OPERATORS:
+        return UserRole.OPERATOR
     return UserRole.VIEWER if method == "GET" or (method, path) in EVERYBODYS else UserRole.OPERATOR
 
 
@@ -71,4 +75,4 @@ def test_routes_require_authentication(nobody: TestClient, services: Services) -
 
 
 def test_routes_with_special_access_exist(services: Services) -> None:
-    assert set(routes(services)) >= OPEN | EVERYBODYS | ADMINISTRATORS
+    assert set(routes(services)) >= OPEN | EVERYBODYS | ADMINISTRATORS | OPERATORS
