@@ -50,6 +50,12 @@ class Block:
         """Whether it has expired."""
         return self.expires_at_ms is not None and self.expires_at_ms <= now_ms
 
+    def shortens(self, earlier: Block, now_ms: int) -> bool:
+        """Whether it would let clients in sooner than the entry that it replaces."""
+        if self.expires_at_ms is None:
+            return False
+        return not earlier.is_over(max(self.expires_at_ms, now_ms))
+
     def normalized(self) -> Block:
         """The entry as it is stored: an address or range has one spelling.
 

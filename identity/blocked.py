@@ -1,6 +1,6 @@
 """Blocked clients in the database."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 from itertools import islice
 from typing import Any
@@ -36,6 +36,18 @@ class BlockedClients:
             connection.execute(query.execution_options(yield_per=BATCH_ROWS)) as rows,
         ):
             yield from map(_read, rows)
+
+    def add(self, block: Block) -> Sequence[str]:
+        """`put` one entry, and return the warnings for whoever has asked for it."""
+        block = block.checked()
+        now_ms = self._database.now_ms()
+        warnings = block.warnings(now_ms)
+        with self._database.reading() as session:
+            earlier = session.get(BlockedRow, _key(block))
+            if earlier is not None and block.shortens(_read(earlier), now_ms):
+                warnings.append(f"{_named(block)} was blocked for longer, and this block replaces that one")
+        self.put([block])
+        return warnings
 
     def put(self, blocks: Iterable[Block]) -> int:
         """Store entries atomically, replacing those with the same subject, value and tenant; returns the number given.

@@ -13,14 +13,6 @@ NO_TENANT_NAMED = "neither a mount point nor all tenants, although the cluster h
 """Completes "… names", in the reason why a login is refused."""
 
 
-def refused_from_now_on(count: int) -> str:
-    """The warning for whoever adds a tenant, about stored credentials that say nothing about tenants."""
-    return (
-        f"{count:,} stored credentials name neither a mount point nor all tenants, so their clients are now "
-        "refused: choose one with `sluicemq credentials confine`"
-    )
-
-
 def twin_refusal(name: str, twin: str) -> str:
     """Why a new mount point is refused beside one that differs only in case."""
     return (

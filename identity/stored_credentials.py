@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any
 
-from sqlalchemy import Select, bindparam, delete, exc, func, insert, select, update
+from sqlalchemy import Select, bindparam, delete, exc, insert, select, update
 from sqlalchemy.orm import Session
 
 from identity.answers import Rules
@@ -107,14 +107,6 @@ class StoredCredentials:
         """Those that any credentials have, sorted."""
         with self._database.reading() as session:
             return _mount_points(session)
-
-    def count_without_tenant(self) -> int:
-        """How many name neither a mount point nor all tenants. Once a tenant exists, their clients are refused."""
-        query = (
-            select(func.count()).select_from(CredentialsRow).filter_by(mount_point=None, all_tenants=False)
-        )
-        with self._database.reading() as session:
-            return session.scalars(query).one()
 
     def check_tenant_is_named(self, credentials: Credentials) -> None:
         """Raise `InvalidError` if the clients of new credentials would be refused, because they name no tenant."""

@@ -20,6 +20,7 @@ from identity.provider_choices import (
     secrets_of,
 )
 from identity.revisions import check_revision
+from identity.rules import Action
 from identity.stored_credentials import StoredCredentials
 
 _ORDER = "order"
@@ -59,7 +60,7 @@ class StoredProviders:
 
         Args:
             name: The provider.
-            values: JSON values by setting. An omitted secret is kept; None deletes it.
+            values: JSON values by setting. An omitted secret or list of rules is kept; None deletes it.
             read_revision: As for `put_order`.
 
         Raises:
@@ -67,9 +68,10 @@ class StoredProviders:
             EntryNotFoundError: There is no such provider.
         """
         check_settings(name, values)
+        kept_settings = secrets_of(name) | set(Action)  # without its rules, a provider allows everything
 
         def changed(before: ProviderChoices) -> ProviderChoices:
-            kept = {secret: before.of(name)[secret] for secret in secrets_of(name) & before.of(name).keys()}
+            kept = {setting: value for setting, value in before.of(name).items() if setting in kept_settings}
             merged = {setting: value for setting, value in (kept | dict(values)).items() if value is not None}
             return ProviderChoices(before.order, {**before.settings, name: merged})
 

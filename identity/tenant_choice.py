@@ -1,7 +1,10 @@
 """What a user says about the tenant of credentials."""
 
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from identity.credentials import Credentials
 from identity.errors import InvalidError
 from identity.mount_points import typed_mount_point
 
@@ -25,3 +28,15 @@ class TenantChoice:
 
 
 NO_CHOICE = TenantChoice()
+
+
+def first_tenant_warnings(others: Iterable[Credentials]) -> Iterator[str]:
+    """For whoever stores the first mount point: what that means for the other stored credentials."""
+    counts = Counter(credentials.all_tenants for credentials in others if not credentials.mount_point)
+    if refused := counts[False]:
+        yield (
+            f"{refused:,} stored credentials name neither a mount point nor all tenants, so their clients are now "
+            "refused: choose one with `sluicemq credentials confine`"
+        )
+    if seeing_all := counts[True]:
+        yield f"{seeing_all:,} stored credentials see all tenants, and so this first one: check that they should"

@@ -196,7 +196,7 @@ class CredentialsModel(BaseModel):
     revision: int
     """Changes with them. Send it with a change, so that you overwrite nobody else's."""
     warnings: list[str]
-    """RE2 patterns that look like MQTT filters."""
+    """RE2 patterns that look like MQTT filters. In a list, also that they lack a tenant."""
 
     @classmethod
     def of(cls, credentials: Credentials) -> CredentialsModel:

@@ -83,10 +83,8 @@ def add(
         expires_at = int((time.time() + _seconds(duration)) * 1000)
     block = Block(by, value, pattern, reason, expires_at, _scope(mount_point, outside_tenants))
     with identity_database(database) as stored:
-        stored.blocked.put([block])
-    notify(
-        f"Blocked {value}{block.scope}", *(f"Warning: {warning}" for warning in block.warnings(epoch_ms()))
-    )
+        warnings = stored.blocked.add(block)
+    notify(f"Blocked {value}{block.scope}", *(f"Warning: {warning}" for warning in warnings))
 
 
 @app.command("import")

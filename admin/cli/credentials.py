@@ -1,5 +1,7 @@
 """`sluicemq credentials`: manage the credentials of MQTT clients."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Annotated
 
@@ -27,11 +29,11 @@ from identity.credentials import (
 )
 from identity.filter_rules import FILTER
 from identity.limits import with_typed_limits
-from identity.mount_points import refused_from_now_on, typed_mount_point
+from identity.mount_points import typed_mount_point
 from identity.mounted_rules import RulesOnMove
 from identity.patterns import CLIENT_ID
 from identity.rules import syntax_warnings
-from identity.tenant_choice import TenantChoice
+from identity.tenant_choice import TenantChoice, first_tenant_warnings
 
 app = typer.Typer(
     help="List, add, import, export, limit, disable and remove credentials of MQTT clients.",
@@ -280,7 +282,7 @@ def confine(
     """
     if mount_point is None and client_id_prefix is None and not all_tenants:
         raise UsageError("Give --mount-point, --all-tenants or --client-id-prefix.")
-    with identity_database(database) as stored:
+    with identity_database(database) as stored, _warning_of_first_tenant(stored):
         changed = stored.credentials.confine(
             name,
             mount_point and typed_mount_point(mount_point),
@@ -290,7 +292,6 @@ def confine(
         )
         tenant = "all tenants" if changed.all_tenants else f"mount point {changed.mount_point or 'none'}"
         notify(f"{name}: {tenant}; client id prefix {changed.client_id_prefix or 'none'}")
-        _warn_about_refused(stored, changed)
 
 
 app.command("import")(credentials_files.import_csv)
@@ -325,17 +326,20 @@ def _confined[Kind: (BasicCredentials, X509Credentials, ScramCredentials)](
 
 
 def _add(database: str, credentials: Credentials) -> None:
-    with identity_database(database) as stored:
+    with identity_database(database) as stored, _warning_of_first_tenant(stored):
         stored.credentials.check_tenant_is_named(credentials)
         stored.credentials.add(credentials)
         notify(f"Added {credentials.name}")
-        _warn_about_refused(stored, credentials)
     _warn_about_rules(credentials)
 
 
-def _warn_about_refused(stored: Repositories, changed: Credentials) -> None:
-    if changed.mount_point and (count := stored.credentials.count_without_tenant()):
-        notify(f"Warning: {refused_from_now_on(count)}.")
+@contextmanager
+def _warning_of_first_tenant(stored: Repositories) -> Iterator[None]:
+    had_tenants = bool(stored.credentials.mount_points())
+    yield
+    if not had_tenants and stored.credentials.mount_points():
+        for warning in first_tenant_warnings(stored.credentials.scan()):
+            notify(f"Warning: {warning}.")
 
 
 def _warn_about_rules(credentials: Credentials) -> None:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
-from math import inf
 from typing import TYPE_CHECKING
 
 from contracts.wall_clock import epoch_ms
@@ -43,7 +42,7 @@ def import_blocks(
         if before := blocks.get(key) or stored.get(key):
             report.replaced += 1
             block = replace(block, reason=row.get("reason", before.reason))
-            if max(_end_ms(block), now_ms) < _end_ms(before):
+            if block.shortens(before, now_ms):
                 report.widened.append(f"line {number}: the block of {block.value!r} ends earlier")
         else:
             report.added += 1
@@ -56,10 +55,6 @@ def import_blocks(
 
 def _key(block: Block) -> str:
     return f"{block.subject} {block.is_pattern} {block.mount_point!r} {block.value}"
-
-
-def _end_ms(block: Block) -> float:
-    return inf if block.expires_at_ms is None else block.expires_at_ms
 
 
 def parse_time(text: str) -> int:

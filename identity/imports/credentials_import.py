@@ -21,10 +21,11 @@ from identity.errors import EntryExistsError, InvalidError
 from identity.imports.disk_collections import DiskDict
 from identity.imports.import_report import ImportReport, widened_credentials
 from identity.imports.tenant_checks import check_replacement, is_other_login
-from identity.mount_points import MountPoints, refused_from_now_on
+from identity.mount_points import MountPoints
 from identity.passwords import scram_verifiers, with_password
 from identity.rules import Action, patterns_of
 from identity.stored_credentials import StoredCredentials
+from identity.tenant_choice import first_tenant_warnings
 
 _PASSWORDS_PER_THREAD = 25  # in a batch: about a second between progress reports
 
@@ -131,8 +132,7 @@ class CredentialsImport:
             raise InvalidError(self._first_without_tenant)
         if self._mount_points and not self._had_tenants:
             others = (stored for name, stored in self.stored.items() if name not in self._entries)
-            if count := sum(not stored.names_tenants for stored in others):
-                self.report.warnings.append(refused_from_now_on(count))
+            self.report.warnings += first_tenant_warnings(others)
         for action in Action:
             if count := self._unrestricted[action]:
                 self.report.warnings.append(f"{count} of the new credentials may {action} to everything")

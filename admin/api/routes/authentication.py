@@ -84,7 +84,7 @@ class GivenSettings(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     settings: dict[str, Any]
-    """An omitted secret is kept; a null one is deleted."""
+    """An omitted secret or list of rules is kept; a null one is deleted."""
 
 
 @router.get("")

@@ -92,8 +92,8 @@ def list_blocked(
 @router.post("/blocked", status_code=HTTPStatus.CREATED)
 def block(given: BlockModel, _: Operator, services: AppServices) -> BlockModel:
     """Block a client. A connected client is disconnected within about two seconds."""
-    services.blocked.put([given.block()])
-    return BlockModel.of(given.block().checked())
+    warnings = services.blocked.add(given.block())
+    return BlockModel.of(given.block().checked()).model_copy(update={"warnings": warnings})
 
 
 @router.delete("/blocked", status_code=HTTPStatus.NO_CONTENT)

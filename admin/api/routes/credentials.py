@@ -25,6 +25,7 @@ from identity.imports import credentials_file
 from identity.imports.credentials_export import export_credentials
 from identity.imports.csv_rows import MAX_IMPORT_BYTES
 from identity.imports.import_report import widened_access
+from identity.mount_points import NO_TENANT_NAMED
 from identity.mounted_rules import with_moved_rules
 from identity.rules import Permissions
 from identity.tenant_choice import TenantChoice
@@ -76,6 +77,10 @@ def list_credentials(
 ) -> Page[CredentialsModel]:
     """List credentials, by name."""
     listed = [CredentialsModel.of(credentials) for credentials in services.credentials.list()]
+    if any(credentials.mount_point for credentials in listed):
+        for credentials in listed:
+            if not (credentials.mount_point or credentials.all_tenants):
+                credentials.warnings.append(f"their clients are refused: they name {NO_TENANT_NAMED}")
     if tenant is not None:
         listed = [credentials for credentials in listed if credentials.mount_point == tenant.name]
     return page(

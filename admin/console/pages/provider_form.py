@@ -13,6 +13,7 @@ from admin.console.fields import choice_field, lines_field, number_field, text_f
 from admin.console.listing import Row
 from admin.console.view import View
 from configuration.json_syntax import describe_json_error
+from identity.rules import Action
 
 _KEPT = "Leave empty to keep the stored secret"
 
@@ -73,9 +74,15 @@ class ProviderForm:
         return lambda: typed(text.value)
 
     async def submit(self) -> None:
-        """Save the settings. Empty fields are omitted, which restores defaults and keeps secrets."""
+        """Save the settings. Empty fields are omitted, which restores defaults, and keeps secrets and rules."""
         given = {
             name: value for name, read in self._fields.items() if (value := read()) not in (None, [], {})
+        }
+        # An empty field also shows the rules that allow nothing, so only one that the user has emptied is deleted.
+        given |= {
+            action.value: None
+            for action in Action
+            if self._row["settings"].get(action) and action not in given
         }
         await self._view.calls.send(
             "PUT",

@@ -110,3 +110,19 @@ def test_the_second_of_two_open_forms_is_a_conflict(admin, fakes, read, method, 
     assert save(bodies[1], opened).status_code == 409
     assert read(admin) == saved
     assert save(bodies[1], saved).is_success
+
+
+def test_a_provider_keeps_the_rules_that_a_request_omits(admin):
+    def save(**settings):
+        answer = admin.put("/authentication/providers/jwt", json={"settings": settings})
+        return answer.json()["settings"]
+
+    save(secret="s" * 32, publish=["up/.*"], subscribe=[])
+    assert save(leeway=5) == {"publish": ["up/.*"], "subscribe": [], "leeway": 5}
+    assert save(publish=None) == {"subscribe": []}
+
+
+def test_the_list_marks_credentials_that_the_first_tenant_has_shut_out(admin):
+    for name, fields in ("early", {}), ("fleet", {"mount_point": "acme"}):
+        admin.post("/credentials", json={"kind": "x509", "name": name, "common_name": name, **fields})
+    assert [len(listed["warnings"]) for listed in admin.get("/credentials").json()["items"]] == [1, 0]

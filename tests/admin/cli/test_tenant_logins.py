@@ -131,3 +131,16 @@ def test_a_block_can_be_limited_to_a_tenant(sluicemq):
     for scope in *scopes, "--mount-point south":
         sluicemq.works(f"blocked remove sensor-1 {scope}")
     assert "give 'x'" in sluicemq.fails("blocked add $tenant:north:x --mount-point south", status=2)
+
+
+def test_the_first_tenant_and_a_shortened_block_get_a_warning(sluicemq):
+    sluicemq.works("credentials add-x509 backend --common-name backend --all-tenants")
+    added = [
+        sluicemq.works(f"credentials add-x509 {name} --common-name {name} --mount-point {name}")
+        for name in "ab"
+    ]
+    assert ["1 stored credentials see all tenants" in each.err for each in added] == [True, False]
+    blocked = [
+        sluicemq.works(f"blocked add pump {length}") for length in ("--for 1h", "--for 2h", "", "--for 1h")
+    ]
+    assert ["blocked for longer" in each.err for each in blocked] == [False, False, False, True]
