@@ -103,6 +103,8 @@ class TopicAudit:
 
     def _expected(self, state: TopicState) -> KafkaTopic:
         """The specification of a topic that was created at run time."""
+        if state.name == self.names.hooked:
+            return self.names.of_hooked(state.partitions)
         try:
             for topic in self.names.of_edge(state.name.rpartition(".")[2]):
                 if topic.name == state.name:

@@ -108,6 +108,11 @@ class KafkaTopics(MessageTopics):
         return f"{self.prefix}.sys.edges"
 
     @property
+    def hooked(self) -> str:
+        """What hooks hand back to the coordinators; partitioned like `inbox`. Only a cluster with hooks has it."""
+        return f"{self.prefix}.msg.hooked"
+
+    @property
     def positions(self) -> str:
         """Copies of consumer groups' offsets, which Kafka would expire: compacted."""
         return f"{self.prefix}.sys.positions"
@@ -305,7 +310,7 @@ class KafkaTopics(MessageTopics):
     def is_target(self, name: str) -> bool:
         """Whether routes can lead to this Kafka topic."""
         prefixes = (self.downlink_prefix, self.application_prefix)
-        return name.startswith(prefixes) or name in (self.persisted, self.shares)
+        return name.startswith(prefixes) or name in (self.persisted, self.shares, self.hooked)
 
     def of_router(self) -> KafkaTopic:
         """The topic of `router`; a router creates it if it is missing."""
@@ -351,6 +356,10 @@ class KafkaTopics(MessageTopics):
             KafkaTopic(self.events(node), 1, dict(_DOWNLINK)),
             KafkaTopic(self.uplink(node), 1, dict(_UPLINK)),
         ]
+
+    def of_hooked(self, intake_partitions: int) -> KafkaTopic:
+        """The topic of `hooked`; a router with hooks creates it."""
+        return KafkaTopic(self.hooked, intake_partitions, dict(_INTAKE))
 
     def of_hook_failures(self) -> KafkaTopic:
         """The messages on which a hook has failed; a router with hooks creates it."""

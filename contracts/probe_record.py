@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from contracts.partitioner import partition_of
 from contracts.publish_record import QOS_HEADERS, RouteHit, routes_header
-from contracts.route_table import APP, APPSHARE, DEVICE, SHARE
+from contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, SHARE
 from contracts.routed_record import decode_route
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY as PROBE_KEY
@@ -71,6 +71,11 @@ def encode_application_headers(suffixes: Iterable[str], share_targets: Iterable[
     hits = [RouteHit(PROBE_KEY, suffix, APP) for suffix in suffixes]
     hits += [RouteHit(PROBE_KEY, target, APPSHARE) for target in share_targets]
     return [QOS_HEADERS[1], routes_header(hits)]
+
+
+def encode_hooked_headers(kafka_topic: str) -> h.Headers:
+    """Headers of a probe that is answered in `tbmq.msg.hooked`, in the partition that its source maps to."""
+    return [routes_header([RouteHit(PROBE_KEY, kafka_topic, KAFKA)])]
 
 
 def encode_share_headers(partitions: int) -> h.Headers:

@@ -5,8 +5,10 @@ Key = topic name (UTF-8), value = the unmodified payload; null deletes. The head
 gateways may append here in a different order than they published.
 """
 
+import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from contracts import publish_record
 from contracts.publish_record import PublishRecord
@@ -26,9 +28,52 @@ SUBSCRIBED = "subscribed"
 MOVED_TO = "moved-to"
 """Header of a copy, before `subscribed`: the topic's present partition, if its message is from another."""
 
+HOOKS = "hooks"
+"""Header of a value that has passed transformations, before `subscriptions-read`: their digest."""
+ORIGINAL_PREFIX = "original:"
+"""Begins the names of the headers before that one, which hold what the transformations have changed."""
+ORIGINAL_TOPIC, ORIGINAL_PAYLOAD = f"{ORIGINAL_PREFIX}topic", f"{ORIGINAL_PREFIX}payload"
+ORIGINAL_PROPERTIES = f"{ORIGINAL_PREFIX}properties"
+"""Empty. The user properties have changed, and the published ones follow as `original:user-property:<name>`."""
+
 _NEW, _AGAIN = b"new", b"again"
 
 RecordHeaders = Sequence[tuple[str, bytes | None]]
+
+
+class HookStamp(NamedTuple):
+    """Says which transformations a value has passed. No subscriber gets it."""
+
+    digest: str
+    """Empty if there were none by the time that the router had the message."""
+    original: tuple[tuple[str, bytes], ...] = ()
+    """The `original:` headers, so that edited transformations can start from the message as it was published."""
+
+    @property
+    def headers(self) -> h.Headers:
+        """As they are stored."""
+        return [*self.original, (HOOKS, self.digest.encode())]
+
+    @property
+    def size(self) -> int:
+        """The bytes of the original."""
+        return sum(len(name) + len(value) for name, value in self.original)
+
+    def as_published(self, result: PublishRecord) -> PublishRecord:
+        """The message from which the transformations have made this one."""
+        original = dict(self.original)
+        properties = result.properties
+        if ORIGINAL_PROPERTIES in original:
+            prefix = ORIGINAL_PREFIX + h.USER_PROPERTY
+            pairs = tuple(
+                (name.removeprefix(prefix), value.decode(errors="replace"))
+                for name, value in self.original
+                if name.startswith(prefix)
+            )
+            properties = replace(properties, user_properties=pairs)
+        topic = original.get(ORIGINAL_TOPIC, result.topic.encode()).decode(errors="replace")
+        payload = original.get(ORIGINAL_PAYLOAD, result.payload)
+        return replace(result, topic=topic, payload=payload, properties=properties)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +88,8 @@ class RetainedRecord:
     """Offset of the publish there; the highest wins."""
     subscriptions_read: tuple[int, ...] = ()
     """The publishing node's next offset in each partition of the subscription log."""
+    stamp: HookStamp | None = None
+    """None if it is stored as it was published."""
 
     @property
     def topic(self) -> str:
@@ -70,6 +117,7 @@ def encode_headers(retained: RetainedRecord) -> h.Headers:
     read = ",".join(map(str, retained.subscriptions_read)).encode()
     return [
         *publish_record.encode_headers(retained.record),
+        *(retained.stamp.headers if retained.stamp else ()),
         (SUBSCRIPTIONS_READ, read),
         id_header(retained.partition, retained.offset),
     ]
@@ -94,7 +142,16 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
     if not (0 <= partition < 1 << 31 and 0 <= offset < 1 << 63):
         raise RecordError(f"header {h.ID} is {id!r}: expected a Kafka partition and offset")
     record.retain = True
-    return RetainedRecord(record, partition, offset, _offsets(read))
+    stamp = decode_stamp(headers[:-2]) if headers else None
+    return RetainedRecord(record, partition, offset, decode_offsets(read), stamp)
+
+
+def decode_stamp(headers: RecordHeaders) -> HookStamp | None:
+    """The stamp with which these headers end, if any; raises `RecordError`."""
+    if not headers or headers[-1][0] != HOOKS:
+        return None
+    original = tuple((name, value or b"") for name, value in headers if name.startswith(ORIGINAL_PREFIX))
+    return HookStamp(sys.intern(h.text(HOOKS, headers[-1][1])), original)
 
 
 def is_later(message: tuple[int, int], copy: tuple[int, int], moved_to: int | None) -> bool:
@@ -145,7 +202,8 @@ def decode_copy(source_partition: int, source_offset: int, headers: RecordHeader
     return CopyOf(source_partition - COPIES, source_offset, is_new, moved_to)
 
 
-def _offsets(text: bytes | None) -> tuple[int, ...]:
+def decode_offsets(text: bytes | None) -> tuple[int, ...]:
+    """The value of `subscriptions-read`; raises `RecordError`."""
     try:
         return tuple(map(int, text.split(b","))) if text else ()
     except ValueError:

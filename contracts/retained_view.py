@@ -13,8 +13,9 @@ from enum import Enum, auto
 import msgspec
 
 from contracts.deadlines import push_deadline
+from contracts.hooked_record import TRANSFORMATIONS_TOPIC, is_transformable
 from contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
-from contracts.retained_record import RetainedRecord
+from contracts.retained_record import HookStamp, RetainedRecord
 from contracts.topic_index import TopicIndex
 from sluicemq.formats.headers import USER_PROPERTY_BYTES
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
@@ -25,11 +26,11 @@ _DELETIONS = 10_000
 _DELETION_BYTES = 16 << 20  # they have no payload, but a topic and properties
 
 
-def charged_bytes(record: PublishRecord) -> int:
+def charged_bytes(record: PublishRecord, stamp: HookStamp | None = None) -> int:
     """What a retained message counts towards the quota; 0 for the broker's own statistics."""
     if not record.client_id and record.topic.startswith(SYSTEM_PREFIX):
         return 0
-    size = len(record.payload)
+    size = len(record.payload) + (stamp.size if stamp else 0)
     texts = [record.topic, record.client_id]
     if (properties := record.properties) is not NO_PROPERTIES:
         size += len(properties.correlation_data or b"") + USER_PROPERTY_BYTES * len(
@@ -66,6 +67,8 @@ class Retained(msgspec.Struct, eq=False, gc=False):
     """As in `RetainedRecord`."""
     size: int
     """Its `charged_bytes`."""
+    stamp: HookStamp | None = None
+    """As in `RetainedRecord`."""
 
     @property
     def record(self) -> PublishRecord:
@@ -93,6 +96,10 @@ class RetainedEffect(Enum):
     """The current record is newer, and must be appended again to survive compaction."""
 
 
+def _digest(message: Retained | RetainedRecord) -> str:
+    return message.stamp.digest if message.stamp else ""
+
+
 class RetainedView:
     """All retained messages."""
 
@@ -110,9 +117,20 @@ class RetainedView:
         self.tenant_messages: Counter[str] = Counter()
         self.tenant_bytes: Counter[str] = Counter()
         """The part of that which each tenant's clients have published."""
+        self.transformations = ""
+        """The digest of the cluster's transformations; empty while it has none. Any thread may read it."""
 
     def __len__(self) -> int:
         return len(self._index)
+
+    def __iter__(self) -> Iterator[Retained]:
+        return iter(self._index)
+
+    def withholds(self, held: Retained) -> bool:
+        """Whether a message has yet to pass the transformations, so that no subscriber or viewer may get it."""
+        if not self.transformations or _digest(held) == self.transformations:
+            return False
+        return is_transformable(held.topic)
 
     def get(self, topic: str) -> Retained | None:
         """A topic's retained message."""
@@ -137,19 +155,24 @@ class RetainedView:
         if known is not None and known.partition == record.partition:
             if known.offset > record.offset:
                 return RetainedEffect.STALE
-            # An expiry tombstone has the message's own offset.
-            if known.offset == record.offset and not (record.is_deletion and held is not None):
+            # An expiry tombstone has the message's own offset, and so has the result of other transformations.
+            is_expiry = record.is_deletion and held is not None
+            if known.offset == record.offset and not is_expiry and _digest(known) == _digest(record):
                 return RetainedEffect.KNOWN
         if record.is_deletion:
             self._delete(record)
         else:
-            self._put(record, now_ms, position, size or charged_bytes(record.record))
+            self._put(record, now_ms, position, size or charged_bytes(record.record, record.stamp))
+        if topic == TRANSFORMATIONS_TOPIC:
+            self.transformations = _digest(record)
         return RetainedEffect.NEW
 
     def winner(self, topic: str) -> RetainedRecord | None:
         """A topic's current record, which may be a deletion."""
         if (held := self._index.get(topic)) is not None:
-            return RetainedRecord(held.record, held.partition, held.offset, held.subscriptions_read)
+            return RetainedRecord(
+                held.record, held.partition, held.offset, held.subscriptions_read, held.stamp
+            )
         return self._deletions.get(topic)
 
     def used_offsets(self) -> set[tuple[int, int]]:
@@ -168,7 +191,8 @@ class RetainedView:
             held = self._index.get(topic)
             if held is not None and held.sequence == sequence:
                 empty = replace(held.record, payload=b"")
-                gone.append(RetainedRecord(empty, held.partition, held.offset))
+                stamp = held.stamp and HookStamp(held.stamp.digest)
+                gone.append(RetainedRecord(empty, held.partition, held.offset, stamp=stamp))
                 self._delete(gone[-1])
         return gone
 
@@ -188,7 +212,7 @@ class RetainedView:
         held = Retained(
             message.topic, message.payload, message.client_id, sys.intern(message.node), message.qos,
             message.protocol, message.properties, record.partition, record.offset, sequence, expires_at, *position,
-            self._last_read, size,
+            self._last_read, size, record.stamp,
         )  # fmt: skip
         if held.size:
             self.charged_messages += 1
@@ -205,13 +229,13 @@ class RetainedView:
         self._forget(deletion.topic)
         self._index.remove(deletion.topic)
         self._deletions[deletion.topic] = deletion
-        self._deletion_bytes += charged_bytes(deletion.record)
+        self._deletion_bytes += charged_bytes(deletion.record, deletion.stamp)
         while len(self._deletions) > _DELETIONS or self._deletion_bytes > _DELETION_BYTES:
             self._forget(next(iter(self._deletions)))
 
     def _forget(self, topic: str) -> None:
         if (deletion := self._deletions.pop(topic, None)) is not None:
-            self._deletion_bytes -= charged_bytes(deletion.record)
+            self._deletion_bytes -= charged_bytes(deletion.record, deletion.stamp)
         elif (held := self._index.get(topic)) is not None:
             if held.expires_at_ms is not None:
                 self._expiring -= 1

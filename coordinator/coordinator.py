@@ -62,6 +62,7 @@ class Coordinator:
         self.application_shares = ApplicationShares(context, subscriptions.groups)
         sessions = self.sessions = SessionsService(context, subscriptions, publishing, self.forwarding)
         self.intake = Intake(context, subscriptions, publishing)
+        self.retained.reviews.is_responsible = self.intake.has_first_partition
         checks = {
             "sessions": lambda: sessions.owner.worker.failure() or publishing.fenced.failure(),
             "shares": sessions.dispatcher.worker.failure,

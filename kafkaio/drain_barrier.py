@@ -363,7 +363,7 @@ class DrainBarrier:
         }
 
     def _answering(self, topic: str, source: int, partitions: int) -> Iterable[int]:
-        if self._is_application(topic):
+        if self._is_application(topic) or topic == self.topics.hooked:
             return (partition_of(str(source).encode(), partitions),)  # keyed by source partition
         return range(partitions)
 
@@ -430,6 +430,8 @@ class DrainBarrier:
             return probe_record.encode_persisted_headers(partitions[first])
         if first == self.topics.shares:
             return probe_record.encode_share_headers(partitions[first])
+        if first == self.topics.hooked:
+            return probe_record.encode_hooked_headers(first)
         if self._is_node(first):
             node = first.removeprefix(self.topics.downlink_prefix)
             headers = probe_record.encode_headers(node, SEQUENCE)

@@ -252,6 +252,10 @@ def prepare_query(
 ) -> PreparedQuery:
     """Build a generation's query, without starting it."""
     generation = plan.generation
+    if (
+        hooks is None and plan.has_hooked_topic
+    ):  # the log may still have records that earlier hooks have caused
+        hooks = Hooks(HooksConfiguration())
     publishes = stream_publishes(
         spark,
         settings.kafka,
@@ -264,6 +268,7 @@ def prepare_query(
         skipped = SkippedOffsets(spark, len(plan.source_ends))
         publishes = skipped.drop_skipped(publishes)
     missing = plan.lost_targets(settings.topics)
+    hooks_topics = hooks.kafka_topics | {settings.topics.hooked} if hooks else ()
     records = route(
         publishes=drop_old_markers(publishes, plan.source_ends or {}),
         routes=_read_routes(spark, settings, plan, missing),
@@ -274,9 +279,7 @@ def prepare_query(
         exact_guard=plan.exact_guard,
         hooks=hooks,
         backlog=ReroutedRange(generation.resumed, generation.offsets or {}) if generation.resumed else None,
-        limits=size_limits(
-            settings.kafka, settings.topics, hooks.kafka_topics if hooks else (), plan.exact_guard
-        ),
+        limits=size_limits(settings.kafka, settings.topics, hooks_topics, plan.exact_guard),
         fences_from=plan.source_ends,
         missing=missing,
         keep=keep,

@@ -40,8 +40,8 @@ class RouteHooks(Protocol):
     def kafka_topics(self) -> frozenset[str]:
         """The external Kafka topics that rules write to."""
 
-    def publishes(self, records: DataFrame, exact_guard: bool) -> DataFrame:
-        """Like `read_publishes`, with the hooks applied."""
+    def to_route(self, records: DataFrame, exact_guard: bool, hooked_topic: str) -> DataFrame:
+        """Like `read_publishes`, with the hooks applied. What needs a coordinator has a route to `hooked_topic`."""
 
 
 def route(
@@ -86,11 +86,11 @@ def route(
         has_rules = False
         kafka_topics = frozenset[str]()
     else:
-        messages = hooks.publishes(publishes, exact_guard)
+        messages = hooks.to_route(publishes, exact_guard, topics.hooked)
         if limits.routed < LARGEST_RECORD_BYTES and not exact_guard:  # hooks apply only that limit
             messages = messages.where(has_room(False, limits.routed))
         has_rules = hooks.makes_more if hasattr(hooks, "makes_more") else hooks.has_rules  # its earlier name
-        kafka_topics = hooks.kafka_topics
+        kafka_topics = hooks.kafka_topics | {topics.hooked}
     if exact_guard:  # until then, the limit is above any gateway's
         # Measured once, but dropped after the join: without a target, nobody misses the message.
         messages = messages.withColumn("fits", has_room(True, limits.routed))

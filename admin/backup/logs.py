@@ -8,6 +8,7 @@ from admin.kafka_errors import admin_errors
 from admin.kafka_topics import SECONDS_TO_ANSWER
 from contracts import persisted_record, probe_record, retained_record
 from contracts.consumer_groups import intake_group
+from contracts.hooked_record import TRANSFORMATIONS_TOPIC
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaConnection
 from kafkaio import Message as Record
@@ -103,9 +104,10 @@ class Logs:
                 yield Message(record.key(), record.value(), record_headers(record))
 
     def retained(self) -> Iterator[Message]:
-        """The retained messages, without the broker's own."""
+        """The retained messages, without the broker's statistics."""
         for record in self._current(self.topics.retained, _source):
-            if record.value() and not (record.key() or b"").startswith(b"$SYS/"):
+            key = record.key() or b""
+            if record.value() and (not key.startswith(b"$SYS/") or key == TRANSFORMATIONS_TOPIC.encode()):
                 yield Message(record.key(), record.value(), record_headers(record)[:-2])
 
     def _current(self, topic: str, source: Callable[[Record], tuple[int, int]]) -> Iterator[Record]:

@@ -27,6 +27,7 @@ from contracts import (
     subscription_record,
 )
 from contracts.application_progress import Progress
+from contracts.hooked_record import TRANSFORMATIONS_TOPIC
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from contracts.ordering import TopicPartitioner
 from contracts.partitioner import partition_of
@@ -40,13 +41,14 @@ from contracts.will_record import Will
 from identity.changes import record_change
 from identity.database import Database
 from identity.dump import is_loaded, is_unused, load_rows
-from kafkaio import KafkaConnection, KafkaError
+from kafkaio import Kafka, KafkaConnection, KafkaError
 from kafkaio import Message as Record
 from kafkaio.clients import new_producer
 from kafkaio.clock_watch import ClockWatch
 from kafkaio.offsets import Offsets
 from kafkaio.producing import flush, produce_blocking
 from kafkaio.topics import delete_records
+from kafkaio.transformations import create_hooked_topic
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import parse_share
@@ -108,7 +110,7 @@ def restore(
                 restore_database(backup, database)
             logs = _Logs(administration, target.is_repeated)
             partitioner = TopicPartitioner(rules, logs.partitions(topics.publishes))
-            _restore_messages(backup, logs, topics, partitioner)
+            _restore_messages(backup, logs, kafka, topics, partitioner)
             queues = _Queues(logs, topics, partitioner)
             queues.restore(backup.entries(folder.GROUPS))
             queues.restore(backup.entries(folder.SESSIONS))
@@ -204,7 +206,7 @@ class _Logs:
 
 
 def _restore_messages(
-    backup: Reader, logs: _Logs, topics: KafkaTopics, partitioner: TopicPartitioner
+    backup: Reader, logs: _Logs, kafka: Kafka, topics: KafkaTopics, partitioner: TopicPartitioner
 ) -> None:
     def messages(part: str) -> Iterator[Message]:
         return (entry for entry in backup.entries(part) if isinstance(entry, Message))
@@ -213,6 +215,10 @@ def _restore_messages(
     for partition in range(partitioner.partitions):
         logs.append(topics.publishes, PROBE_KEY.encode(), b"", [], partition)
     for message in messages(folder.RETAINED):
+        if message.key == TRANSFORMATIONS_TOPIC.encode():
+            create_hooked_topic(
+                kafka, topics
+            )  # by which a router without hooks knows to end the announcement
         position = retained_record.id_header(partitioner.partition(message.key or b""), 0)
         logs.append(
             topics.retained,

@@ -1,14 +1,16 @@
 """An index of `tbmq.msg.retained` for the administration. Payloads are read from Kafka on demand."""
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import msgspec
 
 from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import retained_record
+from contracts.hooked_record import NOTICE_PREFIX
 from contracts.publish_record import NO_PROPERTIES, MessageProperties
+from contracts.retained_record import HookStamp
 from contracts.retained_view import Retained, RetainedEffect, RetainedView, charged_bytes
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
@@ -60,6 +62,8 @@ class RetainedQuery:
     system: bool = True
     """Whether to include `$SYS` topics."""
     tenant: MountPoint | None = None
+    withheld: bool = True
+    """Whether to include the messages that have yet to pass the transformations."""
 
 
 class RetainedMessages:
@@ -87,10 +91,14 @@ class RetainedMessages:
         Raises:
             RecordError: The record is malformed.
         """
+        if (key or b"").startswith(NOTICE_PREFIX):
+            return
         found = retained_record.decode(key, value, headers)
         record = found.record
         size = len(found.record.payload)
-        charged = charged_bytes(record)
+        charged = charged_bytes(record, found.stamp)
+        if found.stamp is not None:
+            found = replace(found, stamp=HookStamp(found.stamp.digest))
         record.payload = _PAYLOAD if size else _NO_PAYLOAD
         if (properties := record.properties) is not NO_PROPERTIES:
             record.properties = MessageProperties(properties.message_expiry, properties.published_at_ms)
@@ -116,6 +124,16 @@ class RetainedMessages:
         return None if held is None else self._message(held)
 
     @property
+    def has_transformations(self) -> bool:
+        """Whether the router has announced any."""
+        return bool(self._view.transformations)
+
+    def is_withheld(self, topic: str) -> bool:
+        """Whether a topic has a message that has yet to pass the transformations."""
+        held = self._view.get(topic)
+        return held is not None and self._view.withholds(held)
+
+    @property
     def tenants(self) -> Iterable[str]:
         """Those whose clients have published any."""
         return self._view.tenant_messages
@@ -132,6 +150,8 @@ class RetainedMessages:
             names = sorted(held.topic for held in self._view.find(query.filter) if held is not None)
         if query.tenant is not None:
             names = list(filter(query.tenant.own_topic, names))
+        if not query.withheld:
+            names = [name for name in names if not self.is_withheld(name)]
         if not query.system:
             names = [name for name in names if not name.startswith(SYSTEM_PREFIX)]
         if query.search:

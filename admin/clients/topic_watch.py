@@ -86,6 +86,11 @@ class TopicWatch:
                 dict(watch.tree.topics), watch.tree.began_at_ms, watch.tree.is_full, is_first_look
             )
 
+    def snapshot_of_hooked(self, filter: str) -> Snapshot:
+        """Only the retained messages that have passed the transformations; raises `NotReadyError`."""
+        tree = self._retained_tree(RetainedQuery(filter=filter, withheld=False))
+        return Snapshot(tree.topics, tree.began_at_ms, tree.is_full, is_first_look=False)
+
     def close(self) -> None:
         """Stop reading."""
         with self._switching:
@@ -98,17 +103,21 @@ class TopicWatch:
             if not own:
                 raise ConflictError(f"{MAX_FILTERS} other filters are being watched: try again later")
             self._forget([min(own, key=lambda name: self._watches[name].asked_at)])
-        watch = _Watch(TopicTree(filter, epoch_ms()))
-        with self._view.reading() as view:
-            _, retained = view.retained.find(RetainedQuery(filter=filter), 0, MAX_TOPICS + 1)
-        for message in retained:
-            watch.tree.add_retained(message.topic, message.place.at_ms, message.place.size)
+        watch = _Watch(self._retained_tree(RetainedQuery(filter=filter)))
         if self._stop is None:
             self._stop = self._read(self._take)
             self._expire_later()
         with self._lock:
             self._watches[filter] = watch
         return watch
+
+    def _retained_tree(self, query: RetainedQuery) -> TopicTree:
+        tree = TopicTree(query.filter or "#", epoch_ms())
+        with self._view.reading() as view:
+            _, retained = view.retained.find(query, 0, MAX_TOPICS + 1)
+        for message in retained:
+            tree.add_retained(message.topic, message.place.at_ms, message.place.size)
+        return tree
 
     def _take(self, batch: Batch) -> None:
         with self._lock:

@@ -115,6 +115,7 @@ class TopicList:
             names.states: "states",
             names.command_answers: "command_answers",
             names.inbox: "inbox",
+            names.hooked: "hooked",
             names.edges: "edges",
             names.attachments: "attachments",
             names.positions: "positions",
@@ -145,6 +146,8 @@ class TopicList:
             )
         ]
         found = names.shared(*counts)
+        if names.hooked in present:
+            found.append(names.of_hooked(present[names.hooked]))
         for node, role in nodes.items():
             found += names.of_edge(node) if role == EDGE else names.of_node(node)
         found = [sized_for(topic, packet_bytes) for topic in found]

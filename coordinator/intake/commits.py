@@ -46,7 +46,7 @@ class Commits:
             self._write_subscriptions(decided)
         # Committing these offsets also fences a coordinator that has lost the partitions.
         offsets = [
-            TopicPartition(self._topics.inbox, number, state.next_offset)
+            TopicPartition(self._topics.inbox, number, state.next_offset, state.hooked.metadata)
             for number, state in batch.states.items()
         ]
         answered = [
@@ -60,6 +60,7 @@ class Commits:
                 transaction, [publish for effects in decided.values() for publish in effects.publishes]
             )
             for source, effects in decided.items():
+                self._publisher.write_retained(transaction, effects.retained)
                 if isinstance(source, Uplink):
                     self._write_uplink(transaction, source, effects)
 

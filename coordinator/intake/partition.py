@@ -2,21 +2,31 @@
 
 from collections.abc import Callable
 
+from contracts.hooked_record import HookedRecord
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.leases import EdgeRecord, decode_edge
+from contracts.retained_record import RetainedRecord
+from coordinator.intake.hooked import HookedSource
 from coordinator.intake.sources import Source, Uplink
 from kafkaio.groups.role import Takeover
 
 
 class IntakePartition:
-    """The inbox position is the group's offset; an uplink's is in `tbmq.sys.edges`."""
+    """The positions: the inbox's is the group's offset, `hooked`'s its metadata, an uplink's in `tbmq.sys.edges`."""
 
     def __init__(
-        self, takeover: Takeover, topics: KafkaTopics, new_uplink: Callable[[str, EdgeRecord], Uplink]
+        self,
+        takeover: Takeover,
+        topics: KafkaTopics,
+        new_uplink: Callable[[str, EdgeRecord], Uplink],
+        retain: Callable[[HookedRecord], list[RetainedRecord]],
     ) -> None:
         """Load the state. An unreadable record fails the load, because skipping it would replay a whole uplink."""
         start = takeover.resume_offset(takeover.committed.offset, may_replay=True)
         self.inbox = Source(topics.inbox, takeover.partition, start)
+        self.hooked = HookedSource(
+            topics.hooked, takeover.partition, takeover.committed.metadata or "", retain
+        )
         self.uplinks: dict[str, Uplink] = {}
         self.listing: frozenset[str] = frozenset()
         """The Kafka topics that have been searched for `uplinks`."""

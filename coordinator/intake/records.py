@@ -10,6 +10,7 @@ from contracts import (
     state_record,
     subscription_record,
 )
+from contracts.hooked_record import HookedRecord
 from contracts.link import messages
 from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition, read_envelope
 from contracts.link.leases import Fence, Join, Leave
@@ -46,19 +47,19 @@ class LogRecord(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """A record of an uplink or of the inbox."""
+    """A record of an uplink, of the inbox or of `tbmq.msg.hooked`."""
 
     offset: int
     """Reading resumes behind it. Within a record of spooled messages, all but the last have the offset before."""
     envelope: Envelope
-    content: InboundMessage | LogRecord | Request | bytes | ContractError
+    content: InboundMessage | HookedRecord | LogRecord | Request | bytes | ContractError
     """Bytes are a request for a service, which decodes it."""
 
 
 def read_inbox(record: Message) -> Entry:
     """A record of `tbmq.msg.inbox`."""
     try:
-        message = read_publish(record.key(), record.value(), _headers(record), "", NO_ENVELOPE)
+        message = read_publish(record.key(), record.value(), checked_headers(record), "", NO_ENVELOPE)
         return Entry(offset_of(record), NO_ENVELOPE, message)
     except ContractError as error:
         return Entry(offset_of(record), NO_ENVELOPE, error)
@@ -69,7 +70,7 @@ def read_uplink(record: Message, node: str) -> list[Entry]:
     offset = offset_of(record)
     envelope = NO_ENVELOPE
     try:
-        headers = _headers(record)
+        headers = checked_headers(record)
         envelope = read_envelope(headers)
         if envelope.kind == SPOOLED and (first := envelope.spooled) is not None:
             return _spooled(record, node, envelope.boot, first)
@@ -106,7 +107,8 @@ def _spooled(record: Message, node: str, incarnation: str, first: SpoolPosition)
     return entries
 
 
-def _headers(record: Message) -> RecordHeaders:
+def checked_headers(record: Message) -> RecordHeaders:
+    """A record's headers; raises `RecordError`."""
     try:
         return record_headers(record)
     except UnicodeDecodeError, SystemError:  # Kafka does not check, and the client library fails

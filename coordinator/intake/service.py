@@ -94,7 +94,11 @@ class Intake(GroupRole[IntakePartition]):
 
     @override
     def load(self, takeover: Takeover) -> IntakePartition:
-        return IntakePartition(takeover, self._topics, self._new_uplink)
+        return IntakePartition(takeover, self._topics, self._new_uplink, self._publisher.prepare_retained)
+
+    def has_first_partition(self) -> bool:
+        """True on one coordinator of the cluster, except during a handover. Any thread may call it."""
+        return 0 in self._swept
 
     def idle_seconds(self, states: Collection[IntakePartition]) -> float:
         """See `GroupRole`. While there are partitions, `process` does the waiting."""
@@ -153,7 +157,8 @@ class Intake(GroupRole[IntakePartition]):
                         state.uplinks[node] = self._new_uplink(node, EdgeRecord())
         uplinks = [uplink for state in states.values() for uplink in state.uplinks.values()]
         inboxes = [state.inbox for state in states.values()]
-        self._reader.assign([*inboxes, *(uplink for uplink in uplinks if uplink.topic in names)])
+        optional = [*uplinks, *(state.hooked for state in states.values())]
+        self._reader.assign([*inboxes, *(source for source in optional if source.topic in names)])
         return uplinks
 
     def _count_gaps(self, records: Mapping[Source, Sequence[Entry]]) -> None:

@@ -22,6 +22,7 @@ from contracts.link.leases import (
 from contracts.link.messages import Event
 from contracts.link.monitoring import GetCoordinatorStatus
 from contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
+from contracts.retained_record import RetainedRecord
 from contracts.session_event import ConnectionEnded, DisconnectWanted
 from contracts.wall_clock import epoch_ms
 from coordinator.intake.records import Entry, LogRecord, read_inbox, read_uplink
@@ -47,6 +48,8 @@ class Effects:
     """The effects of one batch from one source."""
 
     publishes: list[Prepared] = field(default_factory=list)
+    retained: list[RetainedRecord] = field(default_factory=list)
+    """Values that have passed the transformations."""
     records: list[LogRecord] = field(default_factory=list)
     subscriptions: list[tuple[int, LogRecord]] = field(default_factory=list)
     """With their sequence numbers."""
@@ -69,7 +72,7 @@ class Effects:
 
 
 class Source:
-    """A partition of the inbox, and the base of `Uplink`."""
+    """A partition of the inbox, and the base of the other sources."""
 
     def __init__(self, topic: str, partition: int, next_offset: int) -> None:
         self.topic = topic
@@ -83,7 +86,7 @@ class Source:
         return [read_inbox(record)]
 
     def is_duplicate(self, entry: Entry) -> bool:  # noqa: ARG002 - the inbox has none
-        """Whether it is a spooled message that an earlier batch has published."""
+        """Whether an earlier batch has published the same message."""
         return False
 
     def can_wait(self, entry: Entry) -> bool:  # noqa: ARG002 - the inbox has only messages

@@ -1,23 +1,32 @@
 """Publishes messages in Kafka transactions: retained, persistent QoS 2, wills, due delayed, and those of the intake.
 
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
+While there are transformations, the router hands back the value to retain instead (ADR 64).
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import partial
 
 from contracts import delayed_record, retained_record, session_event
+from contracts.hooked_record import PASSED_PREFIX, HookedRecord, Notice, is_transformable, moved_away
 from contracts.link.port import InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
+from contracts.retained_record import RetainedRecord
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed, ExchangesChanged, SessionEvent
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import delayed_bytes
-from coordinator.publishing.records import Prepared, PublishRecords, retained_headers, without_routes
+from coordinator.publishing.records import (
+    HookedMessage,
+    Prepared,
+    PublishRecords,
+    retained_headers,
+    without_routes,
+)
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import RouteHeaders, RouteWaits
+from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
 from kafkaio import KafkaError, Message
 from kafkaio.producing import OnDelivery
 from kafkaio.record_limits import record_limit
@@ -102,7 +111,7 @@ class BatchPublisher:
                     delayed, delayed_size = wanted
             elif isinstance(routes, RoutesTooLargeError):
                 outcomes.append(self._after_waiting(message, key_of(index), routes) if key_of else None)
-            elif message.retain and not self._retained.admit(message):
+            elif message.retain and not self._admit(message):
                 outcomes.append(RETAINED_QUOTA_EXCEEDED)
             else:
                 read = self._routes.subscriptions_read if message.retain else None
@@ -110,6 +119,32 @@ class BatchPublisher:
                     Prepared(message, routes, read, version=self._routes.version if message.qos else ())
                 )
         return outcomes
+
+    def prepare_retained(self, hooked: HookedRecord) -> list[RetainedRecord]:
+        """The records that store what the transformations have made of a value; none if the quota has no room."""
+        result = hooked.result
+        if hooked.reviewed_topic is not None:
+            view = self._retained.view
+            reviewed = view.get(hooked.reviewed_topic)
+            if reviewed is None or (reviewed.partition, reviewed.offset) != (result.partition, result.offset):
+                return []  # it has been replaced or deleted meanwhile
+            if hooked.reviewed_topic == result.topic:
+                return [result]  # it has its room, which a full quota must not take away
+            deletion = moved_away(result, hooked.reviewed_topic)
+            if (present := view.get(result.topic)) is not None and not view.withholds(present):
+                return [deletion]
+            return [deletion, result]
+        message = HookedMessage(hooked)
+        self._admit(message)
+        return [result] if message.retain else []
+
+    def write_retained(self, transaction: Transaction, records: Sequence[RetainedRecord]) -> None:
+        """Add the result of `prepare_retained` to an open transaction."""
+        for record in records:
+            headers = retained_record.encode_headers(record)
+            transaction.produce(
+                self._topics.retained, record.record.payload or None, record.topic.encode(), headers
+            )
 
     def postpone(self, message: InboundMessage) -> Prepared:
         """Turn a message that must wait into a delayed one, which the scheduler retries. Later ones may overtake it."""
@@ -127,13 +162,13 @@ class BatchPublisher:
             if delivered:
                 delivered(index, error, record)
 
+        left_to_hooks = {index for index, publish in enumerate(prepared) if self._is_left_to_hooks(publish)}
         for index, publish in enumerate(prepared):
             report = partial(delivered, index) if delivered else None
             if publish.subscriptions_read:
                 positions[index] = None
-            self._produce(
-                transaction, publish, partial(located, index) if publish.subscriptions_read else report
-            )
+                report = partial(located, index)
+            self._produce(transaction, publish, report, is_left_to_hooks=index in left_to_hooks)
         self._log_exchanges(transaction, prepared, delivered)
         if positions:
             transaction.flush()
@@ -141,12 +176,44 @@ class BatchPublisher:
             message, _, read, *_ = prepared[index]
             if position is None or read is None:
                 raise KafkaNotReadyError("Kafka did not report the offset of a publish")
-            headers = [*retained_headers(message.headers, read), retained_record.id_header(*position)]
-            value = message.payload or None  # an empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]
             report = partial(delivered, index) if delivered else None
-            transaction.produce(
-                self._topics.retained, value, message.topic.encode(), headers, on_delivery=report
+            # A deletion reveals nothing, and must work even if a transformation drops empty payloads.
+            if index in left_to_hooks and message.payload:
+                self._notify(transaction, Notice(message.topic, *position), report)
+            else:
+                self._retain(transaction, message, read, position, report)
+
+    def _retain(
+        self,
+        transaction: Transaction,
+        message: InboundMessage,
+        read: Header,
+        position: _Position,
+        report: OnDelivery | None,
+    ) -> None:
+        headers = message.headers
+        if isinstance(message, HookedMessage) and (stamp := message.stamp) is not None:
+            headers = [*headers, *stamp.headers]
+            self._notify(
+                transaction, Notice(message.published_topic, *message.source, is_settled=True), report
             )
+        headers = [*retained_headers(headers, read), retained_record.id_header(*position)]
+        value = message.payload or None  # an empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]
+        transaction.produce(self._topics.retained, value, message.topic.encode(), headers, on_delivery=report)
+
+    def _notify(self, transaction: Transaction, notice: Notice, report: OnDelivery | None) -> None:
+        key, headers = notice.encode()
+        transaction.produce(self._topics.retained, None, key, headers, on_delivery=report)
+
+    def _admit(self, message: InboundMessage) -> bool:
+        stamp = message.stamp if isinstance(message, HookedMessage) else None
+        return self._retained.admit(message, original_bytes=stamp.size if stamp else 0)
+
+    def _is_left_to_hooks(self, publish: Prepared) -> bool:
+        """Whether it is to be retained, but must pass transformations first."""
+        if not publish.subscriptions_read or not self._retained.view.transformations:
+            return False
+        return is_transformable(publish.message.topic) and not isinstance(publish.message, HookedMessage)
 
     def _after_waiting(
         self, message: InboundMessage, key: Hashable, error: RoutesTooLargeError
@@ -154,7 +221,7 @@ class BatchPublisher:
         waiting_since = self._waits.ended(key, error, is_retained=message.retain)
         if waiting_since is None:
             return None
-        if message.retain and not self._retained.admit(message):
+        if message.retain and not self._admit(message):
             return RETAINED_QUOTA_EXCEEDED
         return without_routes(message, waiting_since)
 
@@ -172,9 +239,21 @@ class BatchPublisher:
             else DELAYED_QUOTA_EXCEEDED
         )
 
-    def _produce(self, transaction: Transaction, prepared: Prepared, delivered: OnDelivery | None) -> None:
-        message, routes, _, slot, version = prepared
-        topic, key, headers, partition = self._records.of(message, routes, slot, version)
+    def _produce(
+        self,
+        transaction: Transaction,
+        prepared: Prepared,
+        delivered: OnDelivery | None,
+        *,
+        is_left_to_hooks: bool,
+    ) -> None:
+        message, routes, read, slot, added = prepared
+        if is_left_to_hooks and read is not None:
+            added = [read, *added]  # by this header, the router knows that the value is not stored yet
+        topic, key, headers, partition = self._records.of(message, routes, slot, added)
+        if isinstance(message, HookedMessage):
+            partition = self._partitioner.partition(key)
+            key = PASSED_PREFIX.encode() + key
         if slot is not None:
             self._delaying.quota.reserve(key, delayed_bytes(message))
         transaction.produce(topic, message.payload, key, headers, partition, delivered)

@@ -3,15 +3,32 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from contracts.hooked_record import HookedRecord
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.port import InboundMessage
 from contracts.ordering import TopicPartitioner
-from contracts.publish_record import packet_id_header, routes_version_header
+from contracts.publish_record import encode_headers, packet_id_header, routes_version_header
 from contracts.retained_record import subscriptions_header
 from coordinator.publishing.delayed_publisher import DelayedSlot
 from coordinator.subscriptions.pending_routes import Positions
 from coordinator.subscriptions.route_headers import Header
 from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
+
+
+class HookedMessage(InboundMessage):
+    """What hooks have made of a message. It passes none again."""
+
+    __slots__ = ("published_topic", "source", "stamp")
+
+    def __init__(self, hooked: HookedRecord) -> None:
+        record = hooked.result.record
+        super().__init__(
+            record.topic, record.payload, record.qos, record.retain, encode_headers(record), record.client_id
+        )
+        self.source = hooked.source
+        self.stamp = hooked.result.stamp
+        """Set if it is to be retained."""
+        self.published_topic = self.stamp.as_published(record).topic if self.stamp else record.topic
 
 
 class Prepared(NamedTuple):

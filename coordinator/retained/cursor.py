@@ -109,6 +109,8 @@ class RetainedCursor:
             or _includes(retained.subscriptions_read, *wanted.created_at)
         ):
             return False
+        if self._view.withholds(retained):
+            return False
         if wanted.no_local and retained.client_id == query.client_id:
             return False  # [MQTT-3.8.3-3]
         if self._skips_replaced:

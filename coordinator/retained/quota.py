@@ -56,7 +56,7 @@ class RetainedQuota:
         tenants: TenantRecords | None = None,
     ) -> None:
         """A limit of 0 allows any amount. Change the view only through `take` and `expire`."""
-        self._view = view
+        self.view = view
         self._tenants = tenants or TenantRecords()
         self._counters = counters
         self._clock = clock
@@ -79,17 +79,18 @@ class RetainedQuota:
             QuotaUsage(RETAINED_BYTES, size, self._max_bytes),
         ]
 
-    def admit(self, message: InboundMessage, *, can_wait: bool = False) -> bool:
+    def admit(self, message: InboundMessage, *, can_wait: bool = False, original_bytes: int = 0) -> bool:
         """Reserve room for a message with RETAIN; False if it must be rejected.
 
         Only a client that waits for an acknowledgement can be told. Any other message without room loses its RETAIN
-        flag here, so that current subscribers still get it.
+        flag here, so that current subscribers still get it. `original_bytes` is the size of its `HookStamp`.
 
         Raises:
             StillLoadingError: Only with `can_wait`.
         """
         if not message.payload or not (size := _size_of(message)):
             return True
+        size += original_bytes
         tenant = (
             split_client_id(message.client_id)[0] if message.client_id.startswith(TENANT_ID_PREFIX) else ""
         )
@@ -110,7 +111,7 @@ class RetainedQuota:
     def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int]) -> RetainedEffect:
         """`RetainedView.take`, which ends the record's reservation."""
         with self._lock:
-            effect = self._view.take(record, now_ms, position)
+            effect = self.view.take(record, now_ms, position)
             if (reservation := self._reserved.get(record.topic)) is not None:
                 if not record.is_deletion:
                     reservation.writes -= 1
@@ -120,7 +121,7 @@ class RetainedQuota:
     def expire(self, now_ms: int) -> list[RetainedRecord]:
         """`RetainedView.expire`."""
         with self._lock:
-            tombstones = self._view.expire(now_ms)
+            tombstones = self.view.expire(now_ms)
             for tombstone in tombstones:
                 if tombstone.topic in self._reserved:
                     self._recount(tombstone.topic)
@@ -135,13 +136,13 @@ class RetainedQuota:
             oldest.writes = 0
             self._recount(topic)
         return (
-            self._view.charged_messages + self._added_messages,
-            self._view.charged_bytes + self._added_bytes,
+            self.view.charged_messages + self._added_messages,
+            self.view.charged_bytes + self._added_bytes,
         )
 
     def _exceeded(self, topic: str, size: int, tenant: str) -> str | None:
         """The setting that leaves no room for a message."""
-        held = self._view.get(topic)
+        held = self.view.get(topic)
         reservation = self._reserved.get(topic)
         before = max(held.size if held else 0, reservation.size if reservation else 0)
         setting = _exceeded(self._used(), (self._max_messages, self._max_bytes), before, size)
@@ -149,8 +150,8 @@ class RetainedQuota:
             return setting
         limits = self._tenants.limits_of(tenant)
         used = (
-            self._view.tenant_messages[tenant] + self._tenants_added_messages[tenant],
-            self._view.tenant_bytes[tenant] + self._tenants_added_bytes[tenant],
+            self.view.tenant_messages[tenant] + self._tenants_added_messages[tenant],
+            self.view.tenant_bytes[tenant] + self._tenants_added_bytes[tenant],
         )
         if _exceeded(used, (limits.retained or 0, limits.retained_bytes or 0), before, size):
             return f"the limits of the tenant {tenant!r}"
@@ -159,7 +160,7 @@ class RetainedQuota:
     def _recount(self, topic: str) -> None:
         """Update what a reservation adds to the view's totals."""
         reservation = self._reserved[topic]
-        held = self._view.get(topic)
+        held = self.view.get(topic)
         added_messages = added_bytes = 0
         if reservation.writes:
             added_messages = int(held is None)

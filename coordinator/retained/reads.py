@@ -18,6 +18,7 @@ from contracts.link.retained import (
 from contracts.ordering import TopicPartitioner
 from contracts.publish_record import NO_PROPERTIES
 from contracts.retained_view import RetainedView
+from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.cursor import CopyPath, RetainedCursor, copy_bytes
 from coordinator.retained.ordered_copies import OrderedCopies
 from coordinator.retained.queued_copies import QueuedCopies
@@ -40,6 +41,7 @@ class ReadSources:
     recent: RecentSubscriptions
     queued: QueuedCopies
     ordered: OrderedCopies
+    awaited: AwaitedValues
 
 
 @dataclass(slots=True)
@@ -80,10 +82,10 @@ class PeerReads:
     def open(self, query: ReadRetained, answer: Answer) -> None:
         """Handle `ReadRetained`."""
         self.cancel(query.read_id)
+        self._waiting[query.read_id] = query, answer
         if query.read_id <= self._passed:
-            self._start(query, answer)
+            self._pass(query.read_id)
         else:
-            self._waiting[query.read_id] = query, answer
             self.prepare(query.read_id)
 
     def next_page(self, query: NextRetainedPage, answer: Answer) -> None:
@@ -117,10 +119,17 @@ class PeerReads:
 
     def _pass(self, read_id: int) -> None:
         self._passed = max(self._passed, read_id)
-        if read_id in self._waiting:
-            self._start(*self._waiting.pop(read_id))
+        if read_id not in self._waiting:
+            return
+        query, _ = self._waiting[read_id]
+        is_first_read = query.restart_at is None and query.missed_since is None
+        filters = (wanted.topic or wanted.filter for wanted in query.filters if is_first_read)
+        self._sources.awaited.after(filters, partial(self._start, read_id))
 
-    def _start(self, query: ReadRetained, answer: Answer) -> None:
+    def _start(self, read_id: int) -> None:
+        if read_id not in self._waiting:
+            return
+        query, answer = self._waiting.pop(read_id)
         sources = self._sources
         snapshot = query.restart_at
         if snapshot is None:

@@ -15,6 +15,7 @@ from contracts.link.retained import (
 from contracts.retained_record import RetainedRecord
 from contracts.retained_view import RetainedView
 from coordinator.context import CoordinatorContext
+from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.compaction import compact_retained
 from coordinator.retained.ordered_copies import OrderedCopies
 from coordinator.retained.queued_copies import QueuedCopies
@@ -22,6 +23,7 @@ from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.reads import PeerReads, ReadSources
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
+from coordinator.retained.reviews import Reviews
 from coordinator.retained.updates import ViewUpdates
 from coordinator.retained.writing import RetainedWriter
 from coordinator.services import Peer
@@ -54,14 +56,23 @@ class RetainedService:
         self._publishes = context.topics.publishes
         recent = RecentSubscriptions()
         repairs = Repairs(self._writer, counters, lambda node: node == context.node or node in services.peers)
-        self._updates = ViewUpdates(self.view, self.quota, repairs, recent, counters)
+        self.reviews = Reviews(self.view, self._publishes, context.partitioner, context.publish_appender)
+        awaited = AwaitedValues(self.view)
+        self._updates = ViewUpdates(self.view, self.quota, repairs, recent, counters, self.reviews, awaited)
         starts = dict.fromkeys(range(partitions), 0)
         self._tail = LogTail(context.reader, topic, starts, self._updates.take, compact_retained)
         self._barrier = LogBarrier(context.kafka, topic, partitions, self._tail, _call_each)
         queued = QueuedCopies(context.topics, context.appender, counters)
         ordered = OrderedCopies(context.kafka, context.topics, queued)
         self._sources = ReadSources(
-            self.view, context.partitioner, self._snapshot, self._barrier.enter, recent, queued, ordered
+            self.view,
+            context.partitioner,
+            self._snapshot,
+            self._barrier.enter,
+            recent,
+            queued,
+            ordered,
+            awaited,
         )
         self._reads: dict[Peer, PeerReads] = {}
         services.on_request(

@@ -4,12 +4,15 @@ import asyncio
 import logging
 
 from contracts import retained_record
+from contracts.hooked_record import AWAITED_SECONDS, NOTICE_PREFIX, Notice
 from contracts.retained_record import RetainedRecord
 from contracts.retained_view import RetainedEffect, RetainedView
 from contracts.wall_clock import epoch_ms
+from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
+from coordinator.retained.reviews import Reviews
 from kafkaio import Message
 from kafkaio.records import position_of, record_headers
 from sluicemq.formats.errors import RecordError
@@ -30,7 +33,11 @@ class ViewUpdates:
         repairs: Repairs,
         recent: RecentSubscriptions,
         counters: Counters,
+        reviews: Reviews,
+        awaited: AwaitedValues,
     ) -> None:
+        self._awaited = awaited
+        self._reviews = reviews
         self._view = view
         self._repairs = repairs
         self._recent = recent
@@ -45,13 +52,19 @@ class ViewUpdates:
         """Apply the next records."""
         now_ms = epoch_ms()
         for message in batch:
+            key = message.key() or b""
             try:
-                record = retained_record.decode(message.key(), message.value(), record_headers(message))
+                if key.startswith(NOTICE_PREFIX):
+                    if self._is_live or now_ms - message.timestamp()[1] < AWAITED_SECONDS * 1_000:
+                        self._awaited.take(Notice.decode(key, record_headers(message)))
+                    continue
+                record = retained_record.decode(key, message.value(), record_headers(message))
             except RecordError as error:
                 self._counters.poison_records += 1
                 log.warning("Skipping retained record %d:%d: %s", *position_of(message), error)
                 continue
             verdict = self._quota.take(record, now_ms, position_of(message))
+            self._awaited.settle(record.topic, record.partition, record.offset)
             if self._is_live:
                 self._react(record, verdict)
             elif verdict is RetainedEffect.STALE:
@@ -67,6 +80,7 @@ class ViewUpdates:
         while self._stale_at_load:
             if (current := self._view.winner(self._stale_at_load.pop())) is not None:
                 self._repairs.restore(current)
+        self._reviews.follow_transformations()
         self._expire()
 
     def stop(self) -> None:
@@ -74,6 +88,8 @@ class ViewUpdates:
         self._is_live = False
         self._schedule_expiry()
         self._repairs.stop()
+        self._reviews.stop()
+        self._awaited.stop()
 
     def _react(self, record: RetainedRecord, verdict: RetainedEffect) -> None:
         topic = record.topic
@@ -83,6 +99,7 @@ class ViewUpdates:
                 self._repairs.stale(record.record.node, current)
         elif verdict is RetainedEffect.NEW:
             self._repairs.cancel(topic)
+            self._reviews.changed(topic)
             if not is_deletion:
                 self._recent.check(topic, record.subscriptions_read)
         elif is_deletion or self._view.get(topic) is not None:  # otherwise it repeats an expired message

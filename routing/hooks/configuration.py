@@ -1,5 +1,7 @@
 """The hooks' configuration: a TOML file, read and checked before the router starts (docs/hooks.md)."""
 
+import hashlib
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -89,20 +91,19 @@ class HooksConfiguration:
         return not self.transformations and not self.rules
 
     @property
+    def digest(self) -> str:
+        """Names the transformations, wherever their files are; empty if there are none."""
+        steps = [(step.sql and step.sql.text, step.function, step.on_error) for step in self.transformations]
+        return hashlib.sha256(json.dumps(steps).encode()).hexdigest()[:16] if steps else ""
+
+    @property
     def warnings(self) -> list[str]:
         """What its author may not expect."""
         if self.is_empty:
             return [NO_HOOKS]
-        if not self.transformations:
-            return []
-        found = [
-            "a retained message bypasses the transformations, so a later subscriber gets it as it was published"
-        ]
-        if self.rules:
-            found.append(
-                "rules see only what the transformations leave, so they cannot copy a dropped message"
-            )
-        return found
+        if self.transformations and self.rules:
+            return ["rules see only what the transformations leave, so they cannot copy a dropped message"]
+        return []
 
 
 def read_configuration(file: Path) -> HooksConfiguration:

@@ -37,9 +37,12 @@ class _Tally:
     at: float
 
     def __str__(self) -> str:
+        return self.describe(_shown(self.last.topic))
+
+    def describe(self, message: str) -> str:
         last = self.last
         return (
-            f"{printable(last.hook)} failed with {printable(last.error)} on {_shown(last.topic)}"
+            f"{printable(last.hook)} failed with {printable(last.error)} on {message}"
             f" (partition {last.partition}, offset {last.offset}; {self.count} in all)"
         )
 
@@ -71,9 +74,9 @@ class FailureTally(Collector):
                 self._logged[hook] = replace(tally, at=now)
 
     def failure(self) -> Failure | None:
-        """The hooks that have failed recently; a `telemetry.health.Check`."""
+        """The hooks that have failed recently; a `telemetry.health.Check`. Viewers see it, so it names no topic."""
         oldest = self._clock() - WARNING_SECONDS
-        recent = [str(tally) for tally in self._tallies.copy().values() if tally.at > oldest]
+        recent = [tally.describe("a message") for tally in self._tallies.copy().values() if tally.at > oldest]
         return Failure("; ".join(recent)) if recent else None
 
     def states(self, configuration: HooksConfiguration) -> tuple[HookState, ...]:

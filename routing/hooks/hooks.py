@@ -11,14 +11,14 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from contracts.kafka_topics import KafkaTopics
 from routing.errors import HooksError
 from routing.hooks.analysis import describe_error, lenient
+from routing.hooks.certificates import as_births, as_certificates
 from routing.hooks.configuration import HooksConfiguration, Rule, read_configuration
-from routing.hooks.messages import as_messages
+from routing.hooks.handback import hand_back, is_review, read_with_originals
+from routing.hooks.messages import SOURCE, as_messages
 from routing.hooks.rules import apply_rules
 from routing.hooks.transformations import handle_failures, load_lookup, transform
-from routing.transforms.publishes import read_publishes
 from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.columns.offsets import before_offsets
-from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 _RECORDS_DDL = (
     f"key binary, value binary, headers {HEADERS_DDL}, partition int, offset bigint, timestamp timestamp"
@@ -75,13 +75,21 @@ class Hooks:
         """The Kafka topics that rules and reports are written to."""
         return frozenset(filter(None, [*(rule.kafka_topic for rule in self._rules), self.reports_to]))
 
+    def to_route(self, records: DataFrame, exact_guard: bool, hooked_topic: str) -> DataFrame:
+        """`publishes`, with what needs a coordinator addressed to `tbmq.msg.hooked` (handback.py)."""
+        digest = F.lit(self.configuration.digest)
+        for earlier in reversed(self.replaced):
+            is_earlier = before_offsets(earlier.ends)
+            digest = F.when(is_earlier, earlier.configuration.digest).otherwise(digest)
+        return hand_back(self.publishes(records, exact_guard), digest, hooked_topic)
+
     def publishes(self, records: DataFrame, exact_guard: bool) -> DataFrame:
-        """Like `read_publishes`, with all transformations and rules applied.
+        """Like `read_publishes`, with all transformations and rules applied, and with the column `_original`.
 
         Raises:
             HooksError: A hook is invalid or unsupported.
         """
-        found = read_publishes(records, exact_guard, ["timestamp"], LARGEST_RECORD_BYTES)
+        found = as_births(read_with_originals(records, exact_guard))
         versions = list(self._versions())
         with lenient(records.sparkSession):
             for configuration, applies in versions:
@@ -89,9 +97,13 @@ class Hooks:
                 for transformation in configuration.transformations:
                     messages, changed = transform(as_messages(found, applies), transformation, lookups)
                     found = handle_failures(messages, changed, transformation, exact_guard, self.reports_to)
+            found = as_certificates(found)
             if not self._rules:
                 return found.drop("timestamp")
-            conditions = [applies for configuration, applies in versions for _ in configuration.rules]
+            is_new = ~is_review(F.col(SOURCE)["headers"])
+            conditions = [
+                applies & is_new for configuration, applies in versions for _ in configuration.rules
+            ]
             return apply_rules(as_messages(found), self._rules, exact_guard, conditions, self.reports_to)
 
     @property

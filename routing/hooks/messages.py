@@ -14,7 +14,6 @@ from sluicemq.columns.header_values import header_number, header_text, header_va
 from sluicemq.columns.headers import HEADERS_DDL, USER_PROPERTIES_DDL, user_property_header
 from sluicemq.columns.validity import is_topic_name
 from sluicemq.formats import headers as h
-from sluicemq.formats.message_table import ROUTES_DDL
 
 WRITABLE = {
     "topic": "string",
@@ -25,12 +24,14 @@ WRITABLE = {
 SOURCE = "_record"
 """The column that holds the input record."""
 _UINT32 = 0xFFFF_FFFF
-PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits", "timestamp")
+ORIGINAL = "_original"
+"""The column with the published `topic`. If the message is yet to be retained, it also has `value` and `headers`."""
+PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits", "timestamp", ORIGINAL)
 """The columns that `as_messages` takes."""
 
 
 def as_messages(publishes: DataFrame, applies: Column | None = None) -> DataFrame:
-    """Publishes with the columns topic, value, headers, partition, offset, hits, timestamp → messages.
+    """Publishes with the columns of `PUBLISH` → messages.
 
     One row in, one row out. A missing or malformed header becomes null, except that `qos` defaults to 0, `retain` to
     false and `user_properties` to empty. Unused columns are never computed.
@@ -63,7 +64,7 @@ def as_messages(publishes: DataFrame, applies: Column | None = None) -> DataFram
 def as_publishes(messages: DataFrame, changed: Collection[str], kept: Collection[str]) -> DataFrame:
     """Messages → the columns of `PUBLISH`, and `has_topic`: false if the new topic is null or fails `is_topic`.
 
-    One row in, one row out. Probes and `$` topics keep their original values.
+    One row in, one row out. Probes and `$` topics keep their original values. `hits` stay those of the published topic.
 
     Args:
         messages: `_record` and the changed columns of `WRITABLE`.
@@ -75,9 +76,6 @@ def as_publishes(messages: DataFrame, changed: Collection[str], kept: Collection
     columns = {name: source[name] for name in PUBLISH} | {"has_topic": F.lit(True)}
     if "topic" in changed:
         columns["topic"] = F.when(passes_by, source["topic"]).otherwise(F.col("topic"))
-        columns["hits"] = F.when(
-            passes_by | F.equal_null(F.col("topic"), source["topic"]), source["hits"]
-        ).otherwise(matching_hits(source["hits"], F.col("topic")))
         columns["has_topic"] = passes_by | F.coalesce(is_topic(F.col("topic")), F.lit(False))
     if "payload" in changed:
         payload = F.coalesce(F.col("payload").cast("binary"), F.lit(b""))
@@ -105,25 +103,3 @@ def with_properties(headers: Column, properties: Column) -> Column:
             user_property_header,
         ),
     ).cast(HEADERS_DDL)
-
-
-def matching_hits(hits: Column, topic: Column) -> Column:
-    """The in-band routes that still match after the topic was rewritten.
-
-    Args:
-        hits: An array of `ROUTES_DDL`, or null.
-        topic: The new topic, which does not begin with `$`.
-    """
-    levels = F.split(topic, "/")
-
-    def matches(hit: Column) -> Column:
-        parts = F.split(hit["filter"], "/")
-        tail = F.element_at(parts, -1) == "#"
-        depth = F.size(parts) - F.when(tail, 1).otherwise(0)
-        enough = F.when(tail, F.size(levels) >= depth).otherwise(F.size(levels) == depth)
-        pairs = F.arrays_zip(
-            F.slice(parts, F.lit(1), depth).alias("part"), F.slice(levels, F.lit(1), depth).alias("level")
-        )
-        return enough & F.forall(pairs, lambda pair: (pair["part"] == "+") | (pair["part"] == pair["level"]))
-
-    return F.filter(hits, lambda hit: F.coalesce(matches(hit), F.lit(False))).cast(ROUTES_DDL)

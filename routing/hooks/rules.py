@@ -19,14 +19,14 @@ from routing.hooks.analysis import analyzed, column, describe_error, kind, membe
 from routing.hooks.attempts import attempt
 from routing.hooks.configuration import Rule
 from routing.hooks.guarding import reject_functions
-from routing.hooks.messages import SOURCE, WRITABLE, is_topic, matching_hits, with_properties
+from routing.hooks.messages import ORIGINAL, SOURCE, WRITABLE, is_topic, with_properties
 from routing.hooks.reports import KAFKA_ONLY, as_report
 from routing.transforms.publishes import has_room
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 _FORM = "write SELECT … AS topic, … AS payload FROM messages WHERE …"
-_PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits")
+_PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits", ORIGINAL)
 _RULE = "_rule"
 """The column with the index (`at`) of the rule that a row is for, and the `error` of its condition."""
 _NO_RULE = -1
@@ -85,6 +85,7 @@ def apply_rules(
         .alias("topic"),
         *_PUBLISH[1:5],
         F.when(is_kafka, F.array("kafka_route")).otherwise(F.col("hits")).alias("hits"),
+        ORIGINAL,
     )
 
 
@@ -133,7 +134,8 @@ def _derived(rule: Rule, output: Column) -> Column:
         *(output[name].alias(name) for name in ("topic", "value", "headers")),
         (F.lit(RULES + rule.number * RULE_STRIDE) + source["partition"]).alias("partition"),
         source["offset"].alias("offset"),
-        matching_hits(source["hits"], output["topic"]).alias("hits"),
+        F.lit(None).cast(ROUTES_DDL).alias("hits"),
+        source[ORIGINAL].alias(ORIGINAL),
         _kafka_route(rule),
     )
 

@@ -73,6 +73,8 @@ class QueryPlan:
     """The route table just before the query read it."""
     sharing: Sharing | None = None
     """None while the cluster writes format 1."""
+    has_hooked_topic: bool = False
+    """Whether `tbmq.msg.hooked` exists, as it does once a router has had hooks."""
 
     @property
     def has_backlog(self) -> bool:
@@ -210,6 +212,8 @@ class Planner:
                 self._removals = self._router_log.removals()
             pause = REFRESH_SECONDS * max(1.0, len(self.targets.existing) / _MANY_TOPICS)
             self._refresh_at = time.monotonic() + pause
+        if not plan.has_hooked_topic and self._topics.hooked in self.targets.existing:
+            return True
         has_returned = bool(plan.missing & self.targets.existing)
         return has_returned or self._to_pause(plan.generation) != set(plan.generation.paused)
 
@@ -312,6 +316,7 @@ class Planner:
             ends,
             survey=survey,
             sharing=self._sharing(),
+            has_hooked_topic=self._topics.hooked in existing,
         )
 
     def _source_ends(self) -> SourceOffsets:

@@ -37,6 +37,7 @@ from routing.access import check_router_access
 from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
 from routing.report_log import ReportLog
+from routing.supervision.announcer import Announcer
 from routing.supervision.election import Election
 from routing.supervision.hooks_file import HooksFile
 from routing.supervision.metrics import RouterMetrics
@@ -122,6 +123,7 @@ class Supervisor:
         self._stopping = self.role.stopping
         self._back_off = Backoff(BACK_OFF_SECONDS, BACK_OFF_SECONDS * 2**MAX_FAILURES)
         self._drain_barrier = DrainBarrier(self.kafka, self.topics, self._stopping.is_set)
+        self._announcer = Announcer(self.kafka, self.topics, self.hooks)
         self._planner = Planner(
             self.kafka,
             self.topics,
@@ -167,6 +169,7 @@ class Supervisor:
             if self.role.is_superseded:
                 self.plan = QueryPlan(generation=self.plan.generation)  # the rest will be stale
                 gc.collect()  # releases the route table
+                self._announcer.forget()
                 self._drain_barrier.close()
                 self.role.stand_by(self._keep_warm, self.hooks.follow if self.hooks else lambda: None)
                 if self.election.is_disturbed:
@@ -231,7 +234,10 @@ class Supervisor:
         self.plan = plan
 
     def _watch(self) -> bool:
-        query = self.query = self._start(self.prepare(self.plan), self.plan)
+        prepared = self.prepare(self.plan)
+        if not self.election.is_lost:
+            self._announce_transformations()
+        query = self.query = self._start(prepared, self.plan)
         interval = self.rollover_seconds or SHAPES_SECONDS
         due_at = time.monotonic() + interval
         retry_at = 0.0
@@ -247,6 +253,7 @@ class Supervisor:
             if not self.election.is_won or self._stopping.is_set():
                 continue
             self.stats.enter(RUNNING)
+            self._announce_transformations()
             if self.hooks and self.hooks.poll():
                 self._planner.save(self.plan, self._prove(query))  # shortens the replay
                 return False
@@ -274,6 +281,10 @@ class Supervisor:
                 continue
             due_at = time.monotonic() + interval
         return True
+
+    def _announce_transformations(self) -> None:
+        if self.hooks is not None or self.plan.has_hooked_topic:
+            self._announcer.announce()
 
     def _save_last_position(self, query: StreamingQuery) -> None:
         """Without a successor, route what Kafka has by now. After a long stop, the rest would count as deleted."""
@@ -440,7 +451,8 @@ class Supervisor:
         return successor
 
     def _barrier(self, plan: QueryPlan, cancelled: Callable[[], bool]) -> DrainBarrier:
-        self._drain_barrier.skipped = plan.skipped
+        has_hooks = self.hooks is not None or plan.has_hooked_topic
+        self._drain_barrier.skipped = plan.skipped if has_hooks else plan.skipped | {self.topics.hooked}
         self._drain_barrier.cancelled = cancelled
         return self._drain_barrier
 
@@ -474,6 +486,7 @@ class Supervisor:
         while not self._stopping.is_set():
             try:
                 self._planner.prepare(old_checkpoint)
+                self._announcer.prepare()
                 return
             except RouteTableError as error:
                 self.stats.enter(WAITING)

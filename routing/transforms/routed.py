@@ -54,7 +54,8 @@ def address_records(
         generation: The router's generation, reported in probe answers.
         quarantine: Kafka topics that are missing or unavailable; writing there would stop the query (I11).
         has_rules: Whether rules derive messages, which have virtual source partitions.
-        kafka_topics: External topics that rules write to, keyed by MQTT topic.
+        kafka_topics: External topics that rules write to, keyed by MQTT topic; and `tbmq.msg.hooked`, keyed by
+            source partition.
         backlog: Limits older messages to the Kafka topics that lack them.
         drop: Removes or replaces records, which still have the other columns of `targets`.
     """
@@ -112,7 +113,7 @@ def _address(topics: KafkaTopics, has_rules: bool, has_kafka_topics: bool) -> _A
     if has_kafka_topics:
         is_possible = is_kafka | is_possible
         way = way.when(is_kafka, F.col("node"))
-        key = key.when(is_kafka, name)
+        key = key.when(is_kafka & (F.col("node") != topics.hooked), name)
     destination = (
         way.when(F.col("kind") == APP, F.concat(F.lit(topics.application_prefix), F.col("node")))
         .when(is_app_share, F.concat(F.lit(topics.application_share_prefix), F.col("node")))

@@ -15,11 +15,11 @@ _HOUR_SECONDS, _DAY_SECONDS = 3_600, 86_400
 
 
 def archived_records(records: DataFrame, filters: Sequence[str] = ()) -> DataFrame:
-    """Records of `tbmq.msg.all` → the archive's raw, plain and partition columns, without probes and markers.
+    """Records of `tbmq.msg.all` → the archive's raw, plain and partition columns, without the broker's own records.
 
     With `filters`, only the messages that match one are kept. Otherwise all are, and so are records without a key.
     """
-    is_message = ~F.col("key").eqNullSafe(F.lit(PROBE_KEY.encode()))
+    is_message = ~F.startswith("key", F.lit(PROBE_KEY[0].encode())).eqNullSafe(True)
     if filters:
         is_message &= matches_any(F.col("key"), filters)
     # Use arithmetic, since date functions depend on the session time zone.

@@ -8,7 +8,12 @@ CERTIFICATES = "$sparkplug/certificates/"
 """Followed by a birth's own topic."""
 NAMESPACE = "spBv1.0/"
 
-_BIRTH = re.compile(rf"{re.escape(NAMESPACE)}[^/]+/(?:NBIRTH|DBIRTH/[^/]+)/[^/]+")
+BIRTH_PATTERN = rf"{re.escape(NAMESPACE)}[^/]+/(?:NBIRTH|DBIRTH/[^/]+)/[^/]+"
+CERTIFICATE_PATTERN = r"^(?:\$tenant/((?:[^/$][^/]*/)+))?\$sparkplug/certificates/(?=[^$])"
+"""Matches what a certificate's topic has before the birth's own. Its group is the mount point, with a closing slash.
+Python and Java read both patterns alike."""
+
+_BIRTH = re.compile(BIRTH_PATTERN)
 
 
 def is_birth(topic: str) -> bool:

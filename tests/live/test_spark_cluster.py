@@ -78,7 +78,8 @@ async def test_a_rule_that_keeps_failing_stops_nothing_and_is_reported(clustered
     output = (await asyncio.to_thread(subprocess.run, status, capture_output=True, text=True)).stdout
     for text in (" ".join(output.split()), (clustered.data / "logs" / "router.log").read_text()):
         assert (
-            "rule alarms failed with MALFORMED_RECORD_IN_PARSING.WITHOUT_SUGGESTION on s/1 (partition" in text
+            "rule alarms failed with MALFORMED_RECORD_IN_PARSING.WITHOUT_SUGGESTION on a message (partition"
+            in text
         )
 
 

@@ -1,5 +1,6 @@
 """List, inspect and disconnect clients, and clear or hand over their sessions."""
 
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Annotated, Literal
 
@@ -9,11 +10,13 @@ from admin.api.caller import Clients, Operator, Viewer
 from admin.api.clients_models import ActivityModel, ClientDetailsModel, ClientModel, HandedOver, HandoverModel
 from admin.api.dependencies import NeedsCluster
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
+from admin.api.unhooked import HIDDEN_TOPIC, SeesUnhooked
 from admin.clients.errors import NotFoundError, RejectedError
 from admin.clients.handover import Handover
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.sessions import ClientQuery
 from admin.diagnosis.inquiry import queue_drops
+from contracts.client_activity import PUBLISH
 from contracts.login import ANY_LOGIN
 from contracts.session_event import APPLICATION
 
@@ -53,7 +56,7 @@ def list_clients(
 
 
 @router.get("/client")
-def show_client(_: Viewer, clients: Clients, client_id: ClientId) -> ClientDetailsModel:
+def show_client(sees_unhooked: SeesUnhooked, clients: Clients, client_id: ClientId) -> ClientDetailsModel:
     """Show a client's session, subscriptions, queued messages and will."""
     with clients.view.reading() as view:
         session = view.sessions.get(client_id)
@@ -62,6 +65,8 @@ def show_client(_: Viewer, clients: Clients, client_id: ClientId) -> ClientDetai
         subscriptions = view.subscriptions.of_client(client_id)
     if session is None:
         raise NotFoundError(f"client {client_id!r} has no session")
+    if will is not None and not sees_unhooked:
+        will = replace(will, will=replace(will.will, topic=HIDDEN_TOPIC))
     messages: DeviceMessages | ApplicationMessages | None = None
     if session.is_persistent:
         if session.client_type == APPLICATION:
@@ -72,14 +77,23 @@ def show_client(_: Viewer, clients: Clients, client_id: ClientId) -> ClientDetai
 
 
 @router.get("/client/activity")
-def show_activity(_: Viewer, clients: Clients, cluster: NeedsCluster, client_id: ClientId) -> ActivityModel:
+def show_activity(
+    sees_unhooked: SeesUnhooked, clients: Clients, cluster: NeedsCluster, client_id: ClientId
+) -> ActivityModel:
     """Ask a client's node for its traffic, its drops, and its last refused filters and publishes."""
     with clients.view.reading() as view:
         session = view.sessions.get(client_id)
     if session is None:
         raise NotFoundError(f"client {client_id!r} has no session")
     from_queue = queue_drops(client_id, cluster.states.view)
-    return ActivityModel.of(cluster.questions.activity(session.node, client_id), from_queue)
+    activity = cluster.questions.activity(session.node, client_id)
+    if not sees_unhooked:
+        refusals = (
+            replace(refusal, name=HIDDEN_TOPIC) if refusal.action == PUBLISH else refusal
+            for refusal in activity.refusals
+        )
+        activity = replace(activity, refusals=tuple(refusals))
+    return ActivityModel.of(activity, from_queue)
 
 
 @router.post("/client/disconnect", status_code=HTTPStatus.NO_CONTENT)

@@ -5,8 +5,9 @@ from typing import Annotated
 
 from fastapi import APIRouter, Query
 
-from admin.api.caller import Clients, Operator, Viewer
+from admin.api.caller import Clients, Operator
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
+from admin.api.unhooked import UnhookedViewer
 from admin.clients.delayed import DelayedMessage
 
 router = APIRouter(prefix="/delayed", tags=["delayed messages"])
@@ -14,7 +15,7 @@ router = APIRouter(prefix="/delayed", tags=["delayed messages"])
 
 @router.get("")
 def list_delayed(
-    _: Viewer,
+    _: UnhookedViewer,
     clients: Clients,
     tenant: Tenant,
     search: SearchOrPattern = "",

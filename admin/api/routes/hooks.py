@@ -1,10 +1,13 @@
 """The router's transformations and rules."""
 
+from dataclasses import replace
+
 from fastapi import APIRouter
 from pydantic import BaseModel
 
 from admin.api.caller import Viewer
 from admin.api.dependencies import NeedsCluster
+from admin.api.unhooked import HIDDEN_TOPIC, SeesUnhooked
 from admin.clients.errors import ConflictError
 from admin.cluster.cluster import ObservedCluster
 from admin.cluster.states import ALIVE
@@ -25,11 +28,14 @@ class HooksModel(BaseModel):
 
 
 @router.get("")
-def list_hooks(_: Viewer, cluster: NeedsCluster) -> HooksModel:
+def list_hooks(sees_unhooked: SeesUnhooked, cluster: NeedsCluster) -> HooksModel:
     """List the running transformations and rules, with their failures."""
     state = _active_router(cluster)
     problem = next((check.reason for check in state.failing if check.name == HOOKS_CHECK), None)
-    return HooksModel(has_file=state.hooks is not None, hooks=list(state.hooks or ()), problem=problem)
+    hooks = list(state.hooks or ())
+    if not sees_unhooked:
+        hooks = [replace(hook, last_error_topic=HIDDEN_TOPIC) if hook.failures else hook for hook in hooks]
+    return HooksModel(has_file=state.hooks is not None, hooks=hooks, problem=problem)
 
 
 @router.get("/counts")

@@ -5,9 +5,10 @@ from typing import Annotated, Literal
 
 from fastapi import APIRouter, Query
 
-from admin.api.caller import Clients, Operator, Viewer
+from admin.api.caller import Clients, Operator
 from admin.api.messages_models import RetainedDetailsModel, RetainedModel
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
+from admin.api.unhooked import SeesUnhooked
 from admin.clients.errors import NotFoundError, RejectedError
 from admin.clients.retained import RetainedQuery
 from sluicemq.formats.errors import TopicError
@@ -20,7 +21,7 @@ Topic = Annotated[str, Query(min_length=1, description="The exact topic name.")]
 
 @router.get("")
 def list_retained(
-    _: Viewer,
+    sees_unhooked: SeesUnhooked,
     clients: Clients,
     tenant: Tenant,
     search: SearchOrPattern = "",
@@ -37,7 +38,9 @@ def list_retained(
         check_plain_filter(filter)
     with clients.view.reading() as view:
         total, found = view.retained.find(
-            RetainedQuery(search, filter, sort, descending, system, tenant), offset, limit
+            RetainedQuery(search, filter, sort, descending, system, tenant, withheld=sees_unhooked),
+            offset,
+            limit,
         )
     previews = clients.payloads.previews([message.place for message in found]) if preview else {}
     return Page(
@@ -46,11 +49,12 @@ def list_retained(
 
 
 @router.get("/message")
-def show_retained(_: Viewer, clients: Clients, topic: Topic) -> RetainedDetailsModel:
+def show_retained(sees_unhooked: SeesUnhooked, clients: Clients, topic: Topic) -> RetainedDetailsModel:
     """Show a topic's retained message with its payload."""
     with clients.view.reading() as view:
         message = view.retained.get(topic)
-    if message is None:
+        is_hidden = not sees_unhooked and view.retained.is_withheld(topic)
+    if message is None or is_hidden:
         raise NotFoundError(f"no retained message on {topic!r}")
     return RetainedDetailsModel.whole(message, clients.payloads.read(topic, message.place))
 

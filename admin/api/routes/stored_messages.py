@@ -5,10 +5,10 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from pydantic import BaseModel
 
-from admin.api.caller import Viewer
 from admin.api.dependencies import NeedsMessageStore
 from admin.api.messages_models import PayloadModel, PropertiesModel
 from admin.api.paging import Limit, Offset, Page, Search
+from admin.api.unhooked import UnhookedViewer
 from admin.clients.errors import RejectedError
 from contracts import publish_record
 from sluicemq.formats.errors import TopicError
@@ -66,7 +66,7 @@ class StoredMessagesModel(BaseModel):
 
 @router.get("")
 def list_stored_messages(
-    _: Viewer,
+    _: UnhookedViewer,
     store: NeedsMessageStore,
     topic: Annotated[str, Query(description="The exact topic name.")],
     from_offset: Annotated[int, Query(ge=0, le=_MAX_OFFSET, description="Start offset, inclusive.")] = 1,
@@ -92,7 +92,7 @@ def list_stored_messages(
 
 @router.get("/topics")
 def list_stored_topics(
-    _: Viewer, store: NeedsMessageStore, search: Search = "", offset: Offset = 0, limit: Limit = 100
+    _: UnhookedViewer, store: NeedsMessageStore, search: Search = "", offset: Offset = 0, limit: Limit = 100
 ) -> Page[StoredTopic]:
     """List the topics in the message store, by name."""
     total, found = store.topics(search, offset, limit)

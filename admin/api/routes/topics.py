@@ -8,6 +8,7 @@ from pydantic import BaseModel
 from admin.api.caller import Clients, Viewer
 from admin.api.paging import Limit, Offset, SearchOrPattern
 from admin.api.routes.retained import check_plain_filter
+from admin.api.unhooked import SeesUnhooked
 from admin.clients.administered import AdministeredClients
 from admin.clients.search import matcher
 from admin.clients.topic_tree import Branch, fixed_branches, value_of, visible_branches
@@ -37,6 +38,7 @@ class TopicTreeModel(BaseModel):
 @router.get("")
 def show_topic_tree(
     caller: Viewer,
+    sees_unhooked: SeesUnhooked,
     clients: Clients,
     filter: Annotated[str, Query(description="MQTT topic filter.")] = "#",
     open: Annotated[list[str] | None, Query(description="A branch whose children are listed.")] = None,
@@ -46,12 +48,16 @@ def show_topic_tree(
 ) -> TopicTreeModel:
     """Show the topics under a filter: the retained ones, and those with a message since the first call.
 
-    Repeat the call at least every 15 s, or the tree starts anew.
+    Repeat the call at least every 15 s, or the tree starts anew. While the router has transformations, a viewer gets
+    only the retained topics.
     """
     check_plain_filter(filter)
     if clients.topics is None:
         raise NotConfiguredError("this admin server does not read messages")
-    snapshot = clients.topics.snapshot(filter, caller.user)
+    if sees_unhooked:
+        snapshot = clients.topics.snapshot(filter, caller.user)
+    else:
+        snapshot = clients.topics.snapshot_of_hooked(filter)
     topics = snapshot.topics
     if search:
         is_match = matcher(search)
@@ -65,7 +71,7 @@ def show_topic_tree(
             record_change(f"Watched the messages under {filter}", filter=filter)
         for branch in page:
             branch.value = value_of(topics.get(branch.path))
-    _add_retained_values(clients, [branch for branch in page if branch.value is None])
+    _add_retained_values(clients, [branch for branch in page if branch.value is None], sees_unhooked)
     seconds = (epoch_ms() - snapshot.began_at_ms) / 1_000
     return TopicTreeModel(
         total=len(branches),
@@ -77,10 +83,13 @@ def show_topic_tree(
     )
 
 
-def _add_retained_values(clients: AdministeredClients, branches: list[Branch]) -> None:
+def _add_retained_values(clients: AdministeredClients, branches: list[Branch], sees_unhooked: bool) -> None:
     with clients.view.reading() as view:
         retained = [
-            (branch, view.retained.get(branch.path)) for branch in branches if branch.size is not None
+            (branch, view.retained.get(branch.path))
+            for branch in branches
+            if branch.size is not None
+            if sees_unhooked or not view.retained.is_withheld(branch.path)
         ]
     previews = clients.payloads.previews([message.place for _, message in retained if message])
     for branch, message in retained:

@@ -6,8 +6,9 @@ from typing import Annotated
 from fastapi import APIRouter
 from pydantic import BaseModel, Field
 
-from admin.api.caller import Operator, Viewer
+from admin.api.caller import Operator
 from admin.api.dependencies import NeedsCluster
+from admin.api.unhooked import UnhookedViewer
 from admin.clients.errors import RejectedError
 from admin.cluster.running_traces import TraceReport
 from contracts.trace_record import LONGEST_SECONDS
@@ -41,7 +42,7 @@ def start_trace(_: Operator, cluster: NeedsCluster, wanted: NewTrace) -> TraceRe
 
 
 @router.get("/{name}")
-def show_trace(name: str, _: Viewer, cluster: NeedsCluster) -> TraceReport:
+def show_trace(name: str, _: UnhookedViewer, cluster: NeedsCluster) -> TraceReport:
     """Show a trace's newest messages. Only the admin server that started it has them."""
     return cluster.traces.report(name)
 

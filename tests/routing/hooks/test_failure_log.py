@@ -43,14 +43,16 @@ def test_only_a_failure_that_loses_the_message_is_a_drop(mock_kafka, unique, mon
     assert drops == [Drop(HOOK_FAILURE, 1, 5)]
 
 
-def test_status_names_the_last_failure_for_a_while_and_as_text():
+def test_status_names_the_last_failure_for_a_while_and_only_the_log_has_its_topic(caplog):
     now = 0.0
     tally = FailureTally(lambda: now)
     assert tally.failure() is None
     tally.add(failure(7, topic="s/\x1b[2J"))
     assert tally.failure().reason == (
-        "rule alarms failed with BAD_JSON on s/\\x1b[2J (partition 0, offset 7; 1 in all)"
+        "rule alarms failed with BAD_JSON on a message (partition 0, offset 7; 1 in all)"
     )
+    tally.log()
+    assert "on s/\\x1b[2J (partition 0" in caplog.text
     now += WARNING_SECONDS
     assert tally.failure() is None
 

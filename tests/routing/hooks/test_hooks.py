@@ -5,7 +5,6 @@ import sys
 import uuid
 from collections.abc import Callable
 from datetime import datetime
-from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -14,18 +13,20 @@ from chispa import assert_df_equality
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
+from contracts.hooked_record import PUBLISH
 from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KIND, encode_headers, is_answer
 from contracts.publish_record import MessageProperties, PublishRecord, RouteHit
 from contracts.publish_record import encode_headers as publish_headers
 from contracts.routed_record import RULE_STRIDE, RULES, Route, decode_route
+from routing.hooks.handback import read_with_originals
 from routing.hooks.hooks import Hooks
-from routing.hooks.messages import matching_hits
+from routing.hooks.messages import as_messages
 from routing.pipeline import route
 from routing.size_guard import SizeLimits
 from sluicemq.formats.message_table import PROBE_KEY, ROUTES_DDL
 from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES
-from sluicemq.formats.topics import Shape, matches
+from sluicemq.formats.topics import Shape
 from tests.routing import rows
 
 pytestmark = pytest.mark.integration
@@ -93,10 +94,7 @@ def test_hook_input_columns(spark: SparkSession) -> None:
         "a/b", b"p", "c1", "gw1", 2, True, 5,
         MessageProperties(60, 1, 1, "text/plain", "answers", b"\x00", (("site", "x"), ("site", "y"))),
     )  # fmt: skip
-    from routing.hooks.messages import as_messages
-    from routing.transforms.publishes import read_publishes
-
-    seen = as_messages(read_publishes(publishes(spark, record, {"headers": None}), kept=["timestamp"]))
+    seen = as_messages(read_with_originals(publishes(spark, record, {"headers": None}), exact_guard=False))
     expected = spark.createDataFrame(
         [
             ("a/b", b"p", 2, True, "c1", "gw1", 5, 60, 1, "text/plain", "answers", b"\x00",
@@ -117,7 +115,7 @@ def test_a_transformation_filters_and_rewrites_topics(spark: SparkSession, tmp_p
     )
     found = publishes(spark, {"key": b"A/B"}, {"key": b"DEBUG/B"}, {"key": b"c"})
     assert told(routed(found, rows.routes(spark, ("#", "n1")), hooked)) == [
-        ("n1", "a/b", b"v"),
+        (TOPICS.hooked, "a/b", b"v"),
         ("n1", "c", b"v"),
     ]
 
@@ -233,7 +231,7 @@ def test_oversized_output_is_dropped(spark: SparkSession, tmp_path: Path) -> Non
 
 
 def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> None:
-    """A derived message follows its original on the same path, with its own source partition."""
+    """A derived message goes to the coordinators, with its own source partition."""
     hot = (
         "SELECT concat('alarm/', topic) AS topic, get_json_object(CAST(payload AS STRING), '$.t') AS payload "
         "FROM messages WHERE CAST(get_json_object(CAST(payload AS STRING), '$.t') AS INT) > 30"
@@ -249,11 +247,10 @@ def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> N
     seven = RULES + 7 * RULE_STRIDE + 2
     assert [(decode_route(row.headers), bytes(row.value)) for row in found] == [
         (Route(2, 0, "m", "#"), b'{"t": 31}'),
-        (Route(RULES + RULE_STRIDE + 2, 0, "alarm/m", "alarm/m"), b"31"),
-        (Route(RULES + RULE_STRIDE + 2, 0, "alarm/m", "#"), b"31"),
-        (Route(seven, 0, "all", "#"), b'{"t": 31}'),
+        (Route(RULES + RULE_STRIDE + 2, 0, "alarm/m", PUBLISH), b"31"),
+        (Route(seven, 0, "all", PUBLISH), b'{"t": 31}'),
         (Route(2, 1, "m", "#"), b"no"),
-        (Route(seven, 1, "all", "#"), b"no"),
+        (Route(seven, 1, "all", PUBLISH), b"no"),
     ]
     assert {row.key for row in found} == {"2"}
 
@@ -278,36 +275,6 @@ def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     assert decode_route(found[1].headers) == Route(RULES + RULE_STRIDE + 2, 1, "probet", "r")
 
 
-@pytest.mark.long
-def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tmp_path: Path) -> None:
-    """A rewritten topic keeps the in-band routes that still match; an unchanged one keeps all (I2)."""
-    hits = [RouteHit("#", "n1"), RouteHit("a/+", "n2"), RouteHit("+/b", "n3")]
-    record = PublishRecord("a/b", b"", routes=hits)
-    nobody = rows.routes(spark, ("nobody", "n9"))
-    renamed = hooks(spark, tmp_path, sql("SELECT 'x/b' AS topic FROM messages"))
-    assert {message[:2] for message in told(routed(publishes(spark, record), nobody, renamed))} == {
-        ("n1", "x/b"),
-        ("n3", "x/b"),
-    }
-    made = hooks(spark, tmp_path, rule("SELECT 'a/c' AS topic FROM messages"))
-    assert sorted(message[:2] for message in told(routed(publishes(spark, record), nobody, made))) == [
-        ("n1", "a/b"), ("n1", "a/c"), ("n2", "a/b"), ("n2", "a/c"), ("n3", "a/b"),
-    ]  # fmt: skip
-
-
-def test_matching_agrees_with_the_oracle(spark: SparkSession) -> None:
-    def joined(*levels):
-        return ["/".join(parts) for depth in (1, 2, 3, 4) for parts in product(levels, repeat=depth)]
-
-    filters = ["#", *(start + end for start in joined("", "a", "b", "+") for end in ("", "/#"))]
-    pairs = list(filter(all, product(joined("", "a", "b"), filters)))
-    table = spark.createDataFrame(
-        [(t, [(f, "node", "n")]) for t, f in pairs], f"topic string, hits {ROUTES_DDL}"
-    )
-    found = table.select(F.size(matching_hits(F.col("hits"), F.col("topic"))).alias("count")).collect()
-    assert [row["count"] == 1 for row in found] == [matches(f, t) for t, f in pairs]
-
-
 def test_unused_hook_features_add_no_plan_operators(spark: SparkSession, tmp_path: Path) -> None:
     """Without hooks the plan is unchanged; hooks without rules add no explode, shuffle or Python."""
     found, table = publishes(spark, {}), rows.routes(spark, ("a", "n1"))
@@ -324,7 +291,7 @@ def test_unused_hook_features_add_no_plan_operators(spark: SparkSession, tmp_pat
     )
     for operator in ("Generate explode", "BroadcastHashJoin", "Exchange"):
         assert filtered.count(operator) == without.count(operator)
-    assert "user-property" not in filtered  # unused columns are not computed
+    assert "content-type" not in filtered  # unused columns are not computed
     ruled = plan(hooks(spark, tmp_path, rule("SELECT 'x' AS topic FROM messages")))
     assert ruled.count("Generate explode") == without.count("Generate explode") + 2
     assert ruled.count("Scan ExistingRDD") == without.count("Scan ExistingRDD")  # one source, read once

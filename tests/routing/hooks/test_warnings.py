@@ -15,9 +15,8 @@ def test_warnings_depend_on_the_kinds_of_hooks(tmp_path):
 
     assert warnings("# nothing\n") == [NO_HOOKS]
     assert warnings(RULE) == []
-    retained, dropped = warnings(TRANSFORMATION + RULE)
-    assert warnings(TRANSFORMATION) == [retained]
-    assert "a retained message bypasses" in retained
+    assert warnings(TRANSFORMATION) == []
+    [dropped] = warnings(TRANSFORMATION + RULE)
     assert "rules see only" in dropped
 
 
