@@ -491,6 +491,10 @@ class _Launcher:
         record_settings(
             self.kafka, self.data, store, options.gateway_settings, self.on_event, options.sharing
         )
+        if (
+            "--hooks" in options.router_options
+        ):  # until the router announces them, nodes retain what is published
+            supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
         self._start_nodes(mqtt, store, report)
         supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
         report("The router is running")

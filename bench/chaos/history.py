@@ -34,6 +34,9 @@ ANSWERS = CONNACK, SUBACK, PUBACK, MESSAGE, SHARED = (
 )
 """What a bystander waits for."""
 
+HOOK_MARK = b"!"
+"""What the transformation of a run with hooks appends to each payload."""
+
 _PAYLOAD_BYTES = 68
 
 
@@ -323,6 +326,8 @@ class History:
     """By topic, the persistent client that publishes it."""
     waits: list[Wait] | None = None
     """Those of bystanders; None if the run has none."""
+    has_hooks: bool = field(default=False, repr=False)
+    """Whether every payload must arrive with `HOOK_MARK`."""
     logins: list[LoginVisit] | None = None
     """None if no two logins share a client id."""
 
@@ -331,7 +336,11 @@ class History:
         return min(session.receive_maximum or self.limits.in_flight, self.limits.in_flight)
 
     def identify(self, topic: str, payload: bytes) -> Message | None:
-        """The message or will with exactly this topic and payload."""
+        """The message or will with exactly this topic and payload, which has passed the hooks once if there are any."""
+        if self.has_hooks:
+            if not payload.endswith(HOOK_MARK):
+                return None
+            payload = payload.removesuffix(HOOK_MARK)
         digits = payload.partition(b"#")[2].partition(b" ")[0]
         messages = self.published.get(topic) or self.wills.get(topic, [])
         if digits.isdigit() and int(digits) < len(messages) and messages[int(digits)].payload == payload:

@@ -16,6 +16,8 @@ V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 _ROOT = "chaos"
 WILLS = "wills"
 """The first level of every will's topic."""
+MOVED, DERIVED = "moved/", "derived/"
+"""In a run with hooks, a transformation removes the first from a topic. A rule copies a message without the second."""
 _APPLICATION = "app-"
 GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*", "SLUICEMQ_PRESENCE": "true"}
 """Identifies APPLICATION clients by their id, and switches presence on."""
@@ -138,6 +140,8 @@ class PublisherPlan(ClientPlan):
     """The share of its messages that have RETAIN."""
     delay: int = 0
     """Seconds for `$delayed/`."""
+    prefix: str = ""
+    """`MOVED` or `DERIVED`, if it publishes under that."""
     expiry: int = 0
     """The Message Expiry Interval in seconds, which needs MQTT 5."""
 

@@ -71,7 +71,7 @@ class Publisher(Roamer):
         message = Message(topic, len(messages), qos, self._timeline.now(), [self.node], retain, delay)
         message.expiry = self.plan.expiry
         message.tenant = self._context.tenant
-        name = f"$delayed/{delay}/{topic}" if delay else topic
+        name = (f"$delayed/{delay}/" if delay else "") + self.plan.prefix + topic
         properties = Properties(message_expiry_interval=message.expiry) if message.expiry else NO_PROPERTIES
         try:
             done = self.client.publish(name, message.payload, qos, retain, properties)

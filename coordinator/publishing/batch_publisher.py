@@ -134,6 +134,8 @@ class BatchPublisher:
             if (present := view.get(result.topic)) is not None and not view.withholds(present):
                 return [deletion]
             return [deletion, result]
+        if self._is_overtaken(result):
+            return []
         message = HookedMessage(hooked)
         self._admit(message)
         return [result] if message.retain else []
@@ -204,6 +206,12 @@ class BatchPublisher:
     def _notify(self, transaction: Transaction, notice: Notice, report: OnDelivery | None) -> None:
         key, headers = notice.encode()
         transaction.produce(self._topics.retained, None, key, headers, on_delivery=report)
+
+    def _is_overtaken(self, result: RetainedRecord) -> bool:
+        """Whether it is from before partitions were added, and its topic has a value from afterwards."""
+        present = self._partitioner.partition(result.topic.encode())
+        stored = self._retained.view.winner(result.topic) if result.partition != present else None
+        return stored is not None and stored.partition == present
 
     def _admit(self, message: InboundMessage) -> bool:
         stamp = message.stamp if isinstance(message, HookedMessage) else None

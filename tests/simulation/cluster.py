@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from admin.node import server
@@ -54,6 +55,8 @@ class Layout:
     stored_limit: int = 10_000
     sink_seconds: float = 5.0
     rollover_seconds: float = 10.0
+    hooks_file: Path | None = None
+    """With statements of hooks.py."""
 
 
 @dataclass
@@ -131,7 +134,9 @@ class Cluster:
         return is_ready and nodes.issuperset((*self.gateways, *self.coordinators))
 
     def run_router(self, kafka, ready):
-        router = scheduler.process.router = Router(kafka, self.layout.rollover_seconds)
+        router = scheduler.process.router = Router(
+            kafka, self.layout.rollover_seconds, self.layout.hooks_file
+        )
         router.run(ready)
 
     def _main(self, component, kafka):

@@ -6,7 +6,18 @@ A feature publishes below `ROOT/<its name>`, so that features cannot hide each o
 from dataclasses import replace
 from itertools import product
 
-from bench.chaos.plan import V4, V5, WILLS, ClientPlan, PresencePlan, PublisherPlan, SubscriberPlan, twins
+from bench.chaos.plan import (
+    DERIVED,
+    MOVED,
+    V4,
+    V5,
+    WILLS,
+    ClientPlan,
+    PresencePlan,
+    PublisherPlan,
+    SubscriberPlan,
+    twins,
+)
 from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation.clients import (
     AdministeredPlan,
@@ -394,6 +405,26 @@ def forgotten_acknowledgements(random):
 def bad_packets(random):
     publisher = _publisher(random, "careless", plan=CarelessPlan, online=(2.0, 10.0))
     return [publisher, _subscriber(random, "device-careless", f"{ROOT}/careless/#", 2)]
+
+
+@feature
+def hooks(random):
+    """Every message of the seed passes a transformation. These also get another topic, or must be retained after it."""
+    filter, kinds = f"{ROOT}/hooks/#", ("device-", APPLICATION, "clean-")
+
+    def reader(kind):
+        fields = _rejoining(filter, qos := random.choice((1, 2)))
+        return _subscriber(random, f"{kind}hooks", filter, qos, is_persistent=kind != "clean-", **fields)
+
+    def publisher(name, **fields):
+        return replace(_publisher(random, f"hooks/{name}", **fields), name=f"publisher-{name}")
+
+    return [
+        publisher("kept", retained=random.choice((0.3, 1.0))),
+        publisher("renamed", prefix=MOVED, pace=1.0, retained=random.choice((0.0, 0.5))),
+        publisher("copied", prefix=DERIVED, pace=1.0),
+        *map(reader, random.sample(kinds, 2)),
+    ]
 
 
 @feature

@@ -15,8 +15,12 @@ from kafkaio.format_watch import FormatWatch
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.recipient_lists import RecipientLists
+from kafkaio.transformations import announce_transformations, create_hooked_topic
 from kafkaio.writing import driver_writer
+from routing.hooks.configuration import read_configuration
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
+from tests.simulation.hooks import Hooks
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.scheduler import scheduler
 from tests.simulation.routes import Plan, StaleTableError, Table, routes_in
@@ -64,7 +68,10 @@ class Generation:
 class Router:
     """The driver. Several may run at once, as during a takeover."""
 
-    def __init__(self, kafka, rollover_seconds):
+    def __init__(self, kafka, rollover_seconds, hooks_file=None):
+        """It reads the hooks file only now."""
+        self._hooks = hooks_file and Hooks(read_configuration(hooks_file))
+        self._has_announced = False
         self._kafka, self._topics, self.rollover_seconds = kafka, KafkaTopics(), rollover_seconds
         self._offsets, self._ranges = Offsets(kafka, committed=False), RangeReader(kafka)
         self._format = FormatWatch(kafka, self._topics)
@@ -74,7 +81,8 @@ class Router:
     def run(self, ready):
         self._format.start()
         while True:
-            with suppress(KafkaException):
+            with suppress(KafkaException, KafkaNotReadyError):
+                self._announce()
                 self._current = self._start(self._stored_position())
                 ready()
                 while not self._current.ended.wait(self.rollover_seconds):
@@ -94,6 +102,12 @@ class Router:
             self._append(POSITIONS, typed_json.dump(position))
         return proven
 
+    def _announce(self):
+        if self._hooks and not self._has_announced:
+            create_hooked_topic(self._kafka, self._topics)
+            announce_transformations(self._kafka, self._topics, self._hooks.digest)
+            self._has_announced = True
+
     def _roll_over(self):
         current = self._current
         if (proven := self.store_position()) is None:
@@ -107,7 +121,7 @@ class Router:
     def _start(self, offsets):
         number = self._append(CLAIMS, b"") + 1
         fences_from = self._offsets.ends(self._topics.publishes)  # before the table, or it could miss a fence
-        plan = Plan(self._read_table(), self._topics, number, fences_from)
+        plan = Plan(self._read_table(), self._topics, number, fences_from, self._hooks)
         return Generation(self._kafka, plan, dict.fromkeys(fences_from, 0) | (offsets or {}))
 
     def _read_table(self):

@@ -10,12 +10,13 @@ from typing import NamedTuple
 from contracts import json_text
 from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KIND
-from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, routes_of, takes
+from contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, NODE, NODE0, SHARE, routes_of, takes
 from contracts.routed_record import TOPIC, encode_id
 from kafkaio.recipient_lists import NO_LISTS
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import SHARE_PREFIX, matches
+from tests.simulation.hooks import Hooks
 
 _COMPARED_HITS = 8
 """With more in-band routes, the plan also writes those of them that the table has."""
@@ -82,6 +83,7 @@ class Plan:
     generation: int
     fences_from: Mapping[int, int] | None = None
     """By source partition, the first offset at which fences count."""
+    hooks: Hooks | None = None
 
     def route(self, partition, offset, key, value, headers):
         """The records for one of `tbmq.msg.all`. Raises `StaleTableError`."""
@@ -92,15 +94,29 @@ class Plan:
         headers, hits = list(headers or ()), []
         if headers and headers[-1][0] == h.ROUTES:
             hits = _in_band(headers.pop()[1])
+        if self.hooks is None:
+            return self._deliver(partition, offset, topic, value, headers, hits)
+        found = []
+        for action, source, name, payload, own in self.hooks.apply(partition, topic, value or b"", headers):
+            if action is None:
+                found += self._deliver(partition, offset, name, payload, own, hits)
+            else:
+                identity = [(TOPIC, name.encode()), (h.ID, encode_id(source, offset))]
+                route = Route(action, KAFKA, self.topics.hooked)
+                found.append(self._address(route, partition, payload, [*own, *identity]))
+        return found
+
+    def _deliver(self, partition, offset, topic, value, headers, hits):
         if topic == PROBE_KEY:
             self._check_fence(partition, offset, headers)
         qos = int(h.first(headers, h.QOS) in (b"1", b"2"))
         known = hits if len(hits) <= _COMPARED_HITS else ()
         found = [route for route in self._matching(topic) if route not in known]
         routed = [(route, []) for route in (*found, *hits) if takes(route.kind, qos)]
+        routed += [(route, []) for route in hits if self.hooks and route[1:] == (KAFKA, self.topics.hooked)]
         if topic == PROBE_KEY and headers and headers[0][0] == h.NODE:
             routed += self._answers(headers[0][1].decode())
-        identity = [(TOPIC, key), (h.ID, encode_id(partition, offset))]
+        identity = [(TOPIC, topic.encode()), (h.ID, encode_id(partition, offset))]
         return [
             self._address(route, partition, value or b"", [*headers, *answer, *identity])
             for route, answer in (routed if topic else ())
@@ -129,6 +145,9 @@ class Plan:
         topics, filter, key = self.topics, route.filter, b"%d" % partition
         if route.kind == DEVICE:
             topic, key = topics.persisted, route.target.encode()
+        elif route.kind == KAFKA:
+            topic = route.target
+            headers = [(name, text.lstrip(b"\0") if name == TOPIC else text) for name, text in headers]
         elif route.kind == SHARE:
             filter = f"{SHARE_PREFIX}{route.target}/{route.filter}"
             topic, key = topics.shares, filter.encode()

@@ -28,6 +28,7 @@ from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster
 from tests.simulation.faults import BACKGROUND, FAULTS, Stage
 from tests.simulation.features import APPLICATIONS_FILTER
+from tests.simulation.hooks import DERIVE, MARK, MOVE, hooks_file
 from tests.simulation.invariants import check_invariants
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine import system
@@ -126,6 +127,9 @@ def run_scenario(scenario):
         tenants.mount_clients(tenants.in_password, scenario.layout.settings["application_clients"], login_of)
         scenario.layout.settings |= tenants.AUTHENTICATING
     with tempfile.TemporaryDirectory() as folder:
+        if "hooks" in scenario.features:
+            scenario.layout.hooks_file = Path(folder, "hooks.toml")
+            scenario.layout.hooks_file.write_text(hooks_file(MARK, MOVE, DERIVE))
         if scenario.spooling_edge:
             spool = {"spool": Path(folder), "spool_qos2": 2 in scenario.spooled_levels}
             scenario.layout.node_settings = {scenario.spooling_edge: spool}
@@ -157,6 +161,8 @@ def _run(scenario, cluster):
     run = Run(
         history, timeline.events, timeline.began_at, tenants=tenants.histories_of(scenario.tenants, history)
     )
+    for own in (history, *run.tenants.values()):
+        own.has_hooks = "hooks" in scenario.features
     options = Options(scenario.seed, calm=0.0, rate=1.0, presence="presence" in scenario.features)
     try:
         cluster.start()

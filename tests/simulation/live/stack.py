@@ -2,6 +2,8 @@
 
 import signal
 from contextlib import contextmanager
+from itertools import pairwise
+from pathlib import Path
 
 from admin.stack.embedded import Stack
 from contracts.ordering import DEFAULT_RULES
@@ -141,6 +143,7 @@ def simulated_stack(options):
 
 def _layout_of(options):
     names = {setting.variable: name for name, setting in GatewayConfig.settings().items()}
+    router_options = dict(pairwise(options.router_options))
     return Layout(
         gateways=options.gateways,
         edges=options.edges,
@@ -148,4 +151,5 @@ def _layout_of(options):
         partitions=options.partitions or options.default_partitions,
         settings={names[variable]: value for variable, value in options.gateway_settings.items()},
         rollover_seconds=options.batch_seconds or Layout.rollover_seconds,
+        hooks_file=Path(hooks) if (hooks := router_options.get("--hooks")) else None,
     )

@@ -7,6 +7,7 @@ finds one, the clients, the faults or the verdict lack something: add that, and 
 from tests.simulation.planted import (
     access,
     drops,
+    hooks,
     persistence,
     publishing,
     retained,
@@ -17,6 +18,6 @@ from tests.simulation.planted import (
 
 PLANTED = {
     name: fault
-    for subject in (publishing, subscriptions, persistence, sessions, retained, drops, tenants, access)
+    for subject in (publishing, subscriptions, persistence, sessions, retained, drops, tenants, access, hooks)
     for name, fault in subject.FAULTS.items()
 }
