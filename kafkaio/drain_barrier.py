@@ -2,7 +2,8 @@
 
 A marker is a probe from the router, a coordinator or a backup. Its answer follows all that its source partition's task
 wrote to that target partition earlier. Markers are answered in every downlink, in every partition of the persisted and
-share logs, and in every application topic (in a shared one, only in the partition that the source partition maps to).
+share logs, and in every application topic. In a shared one and in `tbmq.msg.hooked`, only the partition that the source
+partition maps to answers.
 Once all answers from all source partitions have arrived, everything before the markers is routed. The answers in
 downlinks also report the generation's table version, like those to any other probe.
 
@@ -390,8 +391,9 @@ class DrainBarrier:
     def _ends(self, targets: set[str]) -> list[TopicPartition]:
         """The targets' end offsets, after which the answers will come."""
         partitions = []
+        logs = self.topics.persisted, self.topics.shares, self.topics.hooked
         for name in targets:
-            is_wide = name in (self.topics.persisted, self.topics.shares) or self._is_shared(name)
+            is_wide = name in logs or self._is_shared(name)
             partitions += [(name, number) for number in range(self._partition_count(name) if is_wide else 1)]
         return [
             TopicPartition(*partition, end) for partition, end in self._offsets.ends_of(partitions).items()
