@@ -7,6 +7,8 @@ from dataclasses import dataclass
 
 ANY_LOGIN = "any"
 """Selects every login, and also clients that have not authenticated."""
+OF_ANOTHER_LOGIN = "the client id's persistent session belongs to another login"
+"""Why a CONNECT is refused, for operators."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from identity.providers.statements import (
     stated_end,
     stated_mount_point,
     stated_rules,
+    stated_subject,
     tried_mount_point,
 )
 from identity.waiting import outside_wait
@@ -74,7 +75,7 @@ class HttpProvider:
                     answer = await self._http.post_json(self._call.url, body)
             if answer.status != 200:
                 raise HttpServiceError(f"unexpected HTTP status {answer.status}")
-            return self._parse_response(answer.body)
+            return self._parse_response(answer.body, attempt)
         except TimeoutError:
             return self._service_error("the request timed out")
         except HttpServiceError as error:
@@ -99,11 +100,11 @@ class HttpProvider:
             ),
         }
 
-    def _parse_response(self, body: bytes) -> Answer:
+    def _parse_response(self, body: bytes, attempt: ConnectAttempt) -> Answer:
         document = _object_in(body)
         match document.get("result"):
             case "allow":
-                return self._success(document)
+                return self._success(document, attempt)
             case "deny":
                 return Failure(
                     "denied by the service", mount_point=tried_mount_point(document, "mount_point")
@@ -113,10 +114,11 @@ class HttpProvider:
             case _:
                 raise HttpServiceError("invalid response: 'result' is not allow, deny or ignore")
 
-    def _success(self, document: Mapping[str, Any]) -> Success:
+    def _success(self, document: Mapping[str, Any], attempt: ConnectAttempt) -> Success:
         rules = document.get("rules", {})
         if not isinstance(rules, dict):
             raise HttpServiceError("invalid response: 'rules' is not an object")
+        verified_name = attempt.username if "username" in self._used else None
         try:
             mount_point = stated_mount_point(document, "mount_point")
             return Success(
@@ -125,6 +127,7 @@ class HttpProvider:
                 "http",
                 username=None if "username" in self._used else "",  # unverified unless it was sent
                 expires_at=stated_end(document, "expires_at"),
+                subject=stated_subject(document, "subject") or verified_name or "",
                 mount_point=mount_point,
                 all_tenants=stated_all_tenants(document, "all_tenants", mount_point),
             )

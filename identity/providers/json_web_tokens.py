@@ -29,6 +29,8 @@ from identity.providers.token_verifier import (
     verified_claims,
 )
 
+_SHOWN_SUB = 100  # characters, in logs and lists
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TokenRequirements(RegisteredClaims):
@@ -91,7 +93,9 @@ class JwtProvider:
 
     def _success(self, claims: Mapping[str, Any], attempt: ConnectAttempt) -> Success:
         requirements = self._requirements
-        subject = claims.get("sub")
+        # The user name is unverified unless a claim was checked against it.
+        username = attempt.username if self._proves_username() else ""
+        who, subject = _login_of(claims.get("sub"), username or "")
         end = stated_end(claims, "exp")
         mount_point = stated_mount_point(claims, requirements.mount_point_claim)
         return Success(
@@ -99,9 +103,9 @@ class JwtProvider:
             stated_rules(
                 claims, requirements.publish_claim, requirements.subscribe_claim, requirements.rules
             ),
-            f"jwt:{subject:.100}" if isinstance(subject, str) and subject.isprintable() else "jwt",
-            # The user name is unverified unless a claim was checked against it.
-            username=attempt.username if self._proves_username() else "",
+            who,
+            username=username,
+            subject=subject,
             expires_at=None if end is None else end + requirements.leeway,
             mount_point=mount_point,
             all_tenants=stated_all_tenants(claims, requirements.all_tenants_claim, mount_point),
@@ -113,6 +117,15 @@ class JwtProvider:
     async def close(self) -> None:
         """Close the key source."""
         await self._keys.close()
+
+
+def _login_of(sub: object, verified_name: str) -> tuple[str, str]:
+    """`Success.who`, and `Success.subject` if that alone does not tell this token's holder from others."""
+    if not isinstance(sub, str):
+        return "jwt", verified_name
+    if not sub.isprintable():
+        return "jwt", ascii(sub)
+    return f"jwt:{sub[:_SHOWN_SUB]}", sub if len(sub) >= _SHOWN_SUB else ""
 
 
 def _names_of(attempt: ConnectAttempt) -> Mapping[str, str | None]:

@@ -66,6 +66,20 @@ def stated_end(document: Mapping[str, Any], name: str) -> float | None:
     return float(value) if value < LATEST else LATEST
 
 
+def stated_subject(document: Mapping[str, Any], name: str) -> str:
+    """The client's lasting name in field `name`; empty if absent.
+
+    Raises:
+        InvalidError: It is not a line of text.
+    """
+    value = document.get(name)
+    if value is None:
+        return ""
+    if not isinstance(value, str) or not value.isprintable():
+        raise InvalidError(f"{name!r} is not a line of text")
+    return value
+
+
 def stated_mount_point(document: Mapping[str, Any], name: str) -> str:
     """The mount point in field `name`; empty if absent. Raises `InvalidError`, also for an empty text."""
     value = document.get(name)

@@ -238,6 +238,8 @@ async def test_a_session_stays_with_its_login_until_it_is_handed_over(shared, co
 
     said = await asyncio.to_thread(run, shared, f"sluicemq explain '{in_cluster}' {name}/door/state")
     assert f"belongs to the login 'basic:{old}', so a CONNECT by the login 'basic:{new}'" in said
+    listed = await asyncio.to_thread(run, shared, f"sluicemq unauthorized list --json --search {client_id}")
+    assert f"another login than 'basic:{new}'" in listed
     recipe = block_with("authentication.md", "sessions hand-over").replace("kafka:9092", shared.kafka)
     script = recipe.replace("basic:fleet-2026", f"basic:{old}").replace("basic:fleet-2027", f"basic:{new}")
     assert "Handed 1 session over" in await asyncio.to_thread(run, shared, f"{script}\nsluicemq audit list")

@@ -33,11 +33,21 @@ def _check_connect(history: History, visit: LoginVisit, name: str) -> Case:
         return case.violated(f"{name} was refused its own session") if visit.is_refused else case
     if _has_displaced(history, visit):
         return case.violated(f"{name} took the rightful connection over")
-    # Offline, a spooling edge accepts a client id that it does not know, and delivers nothing to it.
-    may_be_provisional = bool(history.nodes[visit.node].spools) and not visit.session_present
-    if visit.accepted_at == NEVER or may_be_provisional:
+    if visit.accepted_at == NEVER or _may_be_provisional(history, visit):
         return case
     return case.violated(f"{name} was given another login's session")
+
+
+def _may_be_provisional(history: History, visit: LoginVisit) -> bool:
+    """Offline, a spooling edge begins a session for a client id that it does not know, and delivers nothing to it."""
+    if not history.nodes[visit.node].spools:
+        return False
+    has_begun_one = any(
+        (earlier.client, earlier.node, earlier.login) == (visit.client, visit.node, visit.login)
+        for earlier in history.logins or ()
+        if earlier.accepted_at < visit.opened_at
+    )
+    return has_begun_one or not visit.session_present
 
 
 def _has_displaced(history: History, visit: LoginVisit) -> bool:

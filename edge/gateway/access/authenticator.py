@@ -1,7 +1,7 @@
 """Checks each CONNECT against the block list and the providers.
 
 A bounded number of authentications run concurrently. Among those of one client id, the last CONNECT wins: an earlier
-one that finishes later is rejected as taken over, unless it turns out to be of another tenant.
+one that finishes later is rejected as taken over, unless it turns out to be of another tenant or login.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from functools import partial
 
-from contracts.login import Login
+from contracts.login import OF_ANOTHER_LOGIN, Login
 from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.enhanced_authentication import EnhancedAuthentication
@@ -74,8 +74,8 @@ class Authenticator:
         """Counts database changes, so that an authentication can detect that its result may be stale."""
         self._pending: dict[Connection, asyncio.Task[None]] = {}
         self._arrivals: dict[str, list[Connection]] = {}
-        self._overtaken: dict[Connection, set[str]] = {}
-        """For a pending connection, the mount points under which a later one with its client id was accepted."""
+        self._overtaken: dict[Connection, set[tuple[str, Login]]] = {}
+        """For a pending connection, the mount point and login of each later one with its client id that passed."""
         self._is_closed = False
         self.enhanced = EnhancedAuthentication(entry.chain, entry.admitted, entry.timeout)
 
@@ -114,7 +114,10 @@ class Authenticator:
         task.add_done_callback(partial(self._finished, connection, attempt.client_id))
 
     def ended(self, connection: Connection) -> None:
-        """Cancel a closed connection's authentication."""
+        """Cancel a closed connection's authentication. List it as rejected if its session's owner has refused it."""
+        if connection.core.end_detail == OF_ANOTHER_LOGIN and self._entry.rejected is not None:
+            why = f"{OF_ANOTHER_LOGIN} than {connection.login.credentials!r}"
+            self._entry.rejected.note(connection.client_id, connection.host, connection.user_name, why)
         if (task := self._pending.get(connection)) is not None:
             task.cancel()
         self.enhanced.ended(connection)
@@ -182,7 +185,7 @@ class Authenticator:
             reason = reason_of(answer, attempt, has_method)
             self._reject(connection, attempt, reason, answer.reason, answer.mount_point)
             return
-        if answer.mount_point in self._overtaken.get(connection, ()):
+        if (answer.mount_point, Login(answer.who, answer.subject)) in self._overtaken.get(connection, ()):
             connection.reject(ReasonCode.SESSION_TAKEN_OVER)
             return
         self._accept(connection, event, attempt, answer, is_stale=revision != self.revision)
@@ -232,11 +235,11 @@ class Authenticator:
             if (tracer := connection.tracer) is not None:  # only now can a trace of its id know it
                 tracer.connect(replace(event.packet, client_id=connection.client_id), connection.host)
             self.tenants.admit(identity.mount_point, is_stated=identity.credentials_id is None)
-        self._overtake(connection, identity)
         if event.packet.properties.authentication_method is not None:
             identity.conversed = attempt
         connection.client_type = ClientType(success.client_type).value
         connection.login = Login(success.who, success.subject)
+        self._overtake(connection, identity)
         self._entry.admitted.add(connection, identity)
         if connection.core.state is State.CLOSED:
             return  # its credentials have already expired
@@ -274,7 +277,7 @@ class Authenticator:
         for earlier in self._arrivals.get(identity.client_id, ()):
             if earlier is connection:
                 return
-            self._overtaken.setdefault(earlier, set()).add(identity.mount_point)
+            self._overtaken.setdefault(earlier, set()).add((identity.mount_point, connection.login))
 
     def _finished(self, connection: Connection, own_id: str, task: asyncio.Task[None]) -> None:
         del self._pending[connection]

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from contracts.integration_session import CLIENT_ID_PREFIX, CONNACK_PROPERTY
 from contracts.link.port import Done
-from contracts.login import Login
+from contracts.login import OF_ANOTHER_LOGIN, Login
 from contracts.presence_record import NODE_LOST
 from contracts.session_event import ConnectionEnded as Ended
 from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Rejected, StoredHistory
@@ -29,7 +29,7 @@ from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.monitoring.client_details import reason_name
 from edge.gateway.sessions.awaited_ends import AwaitedEnds
 from edge.gateway.sessions.connect_policy import ConnectPolicy
-from edge.gateway.sessions.login_checks import OF_ANOTHER_LOGIN, LoginChecks
+from edge.gateway.sessions.login_checks import LoginChecks
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties

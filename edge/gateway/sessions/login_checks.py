@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple
 
+from contracts.login import OF_ANOTHER_LOGIN
 from contracts.session_event import LoginChecked, LoginCheckRequested
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
@@ -24,7 +25,6 @@ from telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
-OF_ANOTHER_LOGIN = "the client id's persistent session belongs to another login"
 _LOG_SECONDS = 10.0
 
 

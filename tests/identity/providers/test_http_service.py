@@ -43,7 +43,7 @@ async def test_the_service_decides_the_result(service: Loopback) -> None:
     service.answer = lambda request: Reply.of(
         {"result": {"ann": "allow", "bob": "deny"}.get(request.json["username"], "ignore")}
     )
-    assert await judge(service) == Success(ClientType.DEVICE, Rules(), "http")
+    assert await judge(service) == Success(ClientType.DEVICE, Rules(), "http", subject="ann")
     assert await judge(service, ConnectAttempt("c1", "bob", b"pw")) == Failure("denied by the service")
     assert isinstance(await judge(service, ConnectAttempt("c1", "eve", b"pw")), Skipped)
     [request, *_] = service.requests
@@ -66,6 +66,7 @@ async def test_the_response_sets_client_type_rules_and_expiry(service: Loopback)
         Rules(publish=(), subscribe=("to/${clientid}/.*",)),
         "http",
         expires_at=4_000_000_000.0,
+        subject="ann",
     )
 
 
@@ -267,3 +268,11 @@ async def test_the_response_gives_a_mount_point_or_fails_closed(service: Loopbac
     for invalid in ("acme/#", "$SYS", 7):
         service.answer = lambda _, stated=invalid: Reply.of({"result": "allow", "mount_point": stated})
         assert isinstance(await judge(service), Failure)
+
+
+async def test_the_subject_is_the_one_stated_or_else_a_user_name_that_was_sent(service):
+    assert (await judge(service, body={"id": "${clientid}"})).subject == ""
+    service.answer = lambda _: Reply.of({"result": "allow", "subject": "pump-7"})
+    assert (await judge(service)).subject == "pump-7"
+    service.answer = lambda _: Reply.of({"result": "allow", "subject": 7})
+    assert "'subject' is not a line of text" in (await judge(service)).reason

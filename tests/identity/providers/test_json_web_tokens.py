@@ -7,6 +7,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
+from contracts.login import Login
 from identity.answers import ClientType, Failure, Rules, Success
 from identity.providers.signing_keys import SigningKeys, public_key, shared_secret
 from tests.identity.providers.tokens import (
@@ -199,3 +200,16 @@ async def test_no_result_reveals_the_token() -> None:
         assert token[:20] not in repr(answer)
         assert "\n" not in repr(answer).replace("\\n", "")
     assert "\n" not in (await judge(token)).who  # type: ignore[union-attr]
+
+
+async def test_a_renewed_token_is_the_same_login_and_no_other_holder_is():
+    async def login(**claims):
+        answer = await judge(signed(**claims))
+        return Login(answer.who, answer.subject)
+
+    subs = ("ann", "bob", "x" * 100, "x" * 101, "x" * 102, "a\n", "b\n", "\ud800")
+    logins = [await login(sub=sub) for sub in subs]
+    renewed = [await login(sub=sub, jti="again") for sub in subs]
+    assert [[one.admits(other) for other in renewed] for one in logins] == [
+        [a == b for a in subs] for b in subs
+    ]

@@ -13,14 +13,17 @@ ANYBODY = Success(ClientType.DEVICE, NO_RULES, "test")
 BY_USER_NAME = Quick(lambda attempt: replace(ANYBODY, mount_point=attempt.username or ""))
 
 
-@pytest.mark.parametrize(("later_tenant", "is_overtaken"), [("acme", True), ("globex", False), ("", False)])
-async def test_only_its_own_tenant_overtakes_a_slow_authentication(later_tenant, is_overtaken):
+@pytest.mark.parametrize(
+    ("later_tenant", "later_login", "is_overtaken"),
+    [("acme", "test", True), ("acme", "other", False), ("globex", "test", False), ("", "test", False)],
+)
+async def test_only_its_own_login_overtakes_a_slow_authentication(later_tenant, later_login, is_overtaken):
     provider = FakeProvider()
     gateway = Guarded(provider)
     earlier = gateway.connect("sensor-1")
     gateway.connect("sensor-1")
     await provider.until_asked(2)
-    provider.answers[1].set_result(replace(ANYBODY, mount_point=later_tenant))
+    provider.answers[1].set_result(replace(ANYBODY, mount_point=later_tenant, who=later_login))
     await until(lambda: "ConnectRequested" in gateway.words())
     provider.answers[0].set_result(replace(ANYBODY, mount_point="acme"))
     await until(lambda: earlier.handle or earlier.core.is_rejected)
