@@ -352,3 +352,8 @@ def test_a_kill_causes_no_loss_or_duplicates(
     compact_hours(spark, folder, commits, AT_ONCE)
     commits.clean(grace_seconds=0)
     assert rows(ds.dataset(place, format="parquet", partitioning="hive")) == sorted(publishes.written)
+
+
+def test_a_new_local_archive_is_closed_to_other_users(spark: SparkSession, tmp_path: Path) -> None:
+    Folder(spark, str(tmp_path / "new" / "archive"))
+    assert (tmp_path / "new" / "archive").stat().st_mode & 0o707 == 0o700
