@@ -24,6 +24,7 @@ from identity.rules import (
     with_pattern,
     with_patterns,
 )
+from sluicemq.formats.system_topics import is_about_clients
 
 app = typer.Typer(help="List, add, import, remove and check rules of credentials.", no_args_is_help=True)
 
@@ -187,6 +188,9 @@ def check(
         return
     if by is None and action is Action.SUBSCRIBE and permissions.accepts(topic):
         out.print("denied: the subscription is accepted, but all its messages are withheld")
+        raise typer.Exit(1)
+    if by is None and action is Action.SUBSCRIBE and is_about_clients(topic):
+        out.print("denied: presence and client events need a rule that names them, and no deny rule")
         raise typer.Exit(1)
     if by is None:
         has_deny = any(rule.startswith(DENY) for rule in patterns_of(credentials.rules, action) or ())

@@ -11,7 +11,9 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from edge.gateway.connections.connection import Connection
-from edge.mqtt.reason_codes import ReasonCode
+from edge.gateway.publish.rewriting import TOO_LONG
+from edge.mqtt.reason_codes import ReasonCode, code_name
+from sluicemq.formats.mount_points import is_too_long
 from sluicemq.formats.system_topics import BRIDGES, PRESENCE, SYSTEM_PREFIX, reaches_clients
 from sluicemq.formats.topics import overlaps, parse_exclusive, parse_share
 
@@ -60,6 +62,19 @@ def is_of_the_cluster(own_filter: str) -> bool:
     """
     plain = _plain(own_filter)
     return plain.startswith(SYSTEM_PREFIX) and not overlaps(plain, PRESENCE) and not overlaps(plain, BRIDGES)
+
+
+def refusal_reason(connection: Connection, filter: str, reason_code: int) -> str:
+    """Why a filter was refused, for the log and the client's page."""
+    if is_too_long(filter):
+        return TOO_LONG
+    if (
+        reason_code == ReasonCode.NOT_AUTHORIZED
+        and connection.login.credentials
+        and _may_reach_clients(filter)
+    ):
+        return f"{code_name(reason_code)} (presence and client events need a rule that names them)"
+    return code_name(reason_code)
 
 
 def _may_reach_clients(filter: str) -> bool:

@@ -21,9 +21,13 @@ from contracts.session_subscriptions import ended_together
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import Subscription
-from edge.gateway.publish.rewriting import TOO_LONG
 from edge.gateway.settings.denied_filters import DeniedFilters
-from edge.gateway.subscriptions.authorization import is_of_the_cluster, unauthorized, withhold_client_topics
+from edge.gateway.subscriptions.authorization import (
+    is_of_the_cluster,
+    refusal_reason,
+    unauthorized,
+    withhold_client_topics,
+)
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.registry import Registry, is_application_share
@@ -33,7 +37,7 @@ from edge.gateway.subscriptions.transitions import Transitions
 from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
-from edge.mqtt.reason_codes import FAILURE, ReasonCode, code_name
+from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
 from sluicemq.formats.mount_points import MountPoint, is_too_long
 from sluicemq.formats.topics import is_exclusive, parse_exclusive
@@ -357,7 +361,7 @@ class PacketHandler:
             refused = [position for position, reason in enumerate(request.reasons) if reason >= FAILURE]
             for position in refused[-PER_CLIENT:]:
                 filter = request.filters[position]
-                reason = TOO_LONG if is_too_long(filter) else code_name(request.reasons[position])
+                reason = refusal_reason(connection, filter, request.reasons[position])
                 self._counters.refusals.add(connection.client_id, SUBSCRIBE, filter, reason)
 
     @contextmanager

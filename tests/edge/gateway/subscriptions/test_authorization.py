@@ -61,3 +61,10 @@ async def test_without_rules_only_a_filter_that_reaches_them_starts_the_checks(c
     assert client.core.may_receive is None
     assert harness.subscribe(client, "$SYS/#") == [1]
     assert (client.core.may_receive is not None) == bool(credentials)
+
+
+async def test_a_refusal_says_that_a_rule_must_name_them(caplog):
+    harness, client = Harness(), FakeClient(".*")
+    client.login = Login("basic:backend")
+    assert harness.subscribe(client, "$SYS/clients/+/state") == [0x87]
+    assert "need a rule that names them" in caplog.text
