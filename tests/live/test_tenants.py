@@ -63,7 +63,7 @@ def shared(tmp_path_factory, key_set_url):
     folder = tmp_path_factory.mktemp("tenants")
     url = f"sqlite:///{folder}/identity.db"
     with closing(open_database(url)) as database:
-        StoredCredentials(database).add(BasicCredentials(name="anonymous-clients"))
+        StoredCredentials(database).add(BasicCredentials(name="anonymous-clients", all_tenants=True))
     recipe = block_with("administration.md", "SLUICEMQ_SSO_ISSUER").replace(
         "https://login.example/jwks.json", key_set_url
     )
@@ -132,9 +132,13 @@ def test_the_recipes_of_two_customers(shared):
     status = json.loads(run(shared, "sluicemq status --tenant acme --json"))["tenant"]
     assert (status["retained"], status["limits"]["sessions"]) == (1, 1_000)
     publish = "mosquitto_pub -p 1883 -u initech -P initech-secret -t t -m x -q 1 -i"
+    # The recipe is for a cluster without tenants.
+    add = block_with("tenants.md", "--client-id-prefix").replace(
+        "--client-id-prefix", "--all-tenants --client-id-prefix"
+    )
     run(
         shared,
-        f"{block_with('tenants.md', '--client-id-prefix')} {publish} initech-1; {publish} sensor-1 || exit 0; exit 1",
+        f"{add} {publish} initech-1; {publish} sensor-1 || exit 0; exit 1",
     )
 
 

@@ -101,7 +101,9 @@ def stored(url):
 
 
 def credentials(name, mount_point, rules=NO_RULES):
-    return BasicCredentials(name=name, username=name, rules=rules, mount_point=mount_point)
+    return BasicCredentials(
+        name=name, username=name, rules=rules, mount_point=mount_point, all_tenants=not mount_point
+    )
 
 
 @pytest.fixture(scope="module")
