@@ -57,3 +57,13 @@ async def test_a_pattern_allows_all_that_an_allowed_subscription_matches(
     client.filters = {filter}
     admit(client, Rules(subscribe=(rule,)))
     assert client.core.may_receive(topic) is is_received
+
+
+@pytest.mark.parametrize("rules", [(".*", "(?deny)b/#"), ("(?filter)$SYS/#", "(?filter)a/#", "(?withhold)")])
+async def test_many_allowed_messages_open_nothing_else(rules):
+    client = fanout.FakeClient("c")
+    client.filters = ["#", "a/#", "$SYS/#"]
+    admit(client, Rules(subscribe=rules))
+    for root in ("a", "$SYS/broker"):
+        assert all(client.core.may_receive(f"{root}/{number}") for number in range(600))
+    assert not any(map(client.core.may_receive, ("b/1", "$SYS/brokers/gw1/clients/pump/connected")))

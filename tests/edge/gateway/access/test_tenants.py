@@ -26,7 +26,7 @@ async def test_only_its_own_login_overtakes_a_slow_authentication(later_tenant, 
     provider.answers[1].set_result(replace(ANYBODY, mount_point=later_tenant, who=later_login))
     await until(lambda: "ConnectRequested" in gateway.words())
     provider.answers[0].set_result(replace(ANYBODY, mount_point="acme"))
-    await until(lambda: earlier.handle or earlier.core.is_rejected)
+    await until(lambda: len(gateway.said) > 1 or earlier.handle or earlier.core.is_rejected)
     assert earlier.core.is_rejected == is_overtaken
     await gateway.access.close()
 
