@@ -129,3 +129,14 @@ async def test_a_token_that_names_no_tenant_is_refused_everywhere_once_one_has_c
     await eventually(lambda: not tenants.seen, "the tenant is forgotten")
     assert await connack(gw1, None, "c") == 0
     backend.client.drop()
+
+
+async def test_an_edge_that_was_offline_learns_of_the_tenant(start, tmp_path):
+    gateway, gw1 = await start("gw1")
+    assert await connack(gw1, "north", "c") == 0
+    await eventually(lambda: gateway.coordinator.context.tenants.seen, "the tenant is recorded")
+    await gateway.stop()
+    _, edge1 = await start("edge1", role="edge", spool=tmp_path / "spool")
+    unaware = await Peer.connect(edge1, **login(None))
+    await start("gw2")
+    assert await within(unaware.client.ended) == REFUSED

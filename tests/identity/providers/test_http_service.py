@@ -270,6 +270,14 @@ async def test_the_response_gives_a_mount_point_or_fails_closed(service: Loopbac
         assert isinstance(await judge(service), Failure)
 
 
+async def test_all_tenants_are_granted_only_by_name_and_a_denial_may_name_its_tenant(service):
+    for fields in {}, {"all_tenants": False}, {"all_tenants": True}:
+        service.answer = lambda _, fields=fields: Reply.of({"result": "allow", **fields})
+        assert (await judge(service)).all_tenants == any(fields.values())
+    service.answer = lambda _: Reply.of({"result": "deny", "mount_point": "acme"})
+    assert await judge(service) == Failure("denied by the service", mount_point="acme")
+
+
 async def test_the_subject_is_the_one_stated_or_else_a_user_name_that_was_sent(service):
     assert (await judge(service, body={"id": "${clientid}"})).subject == ""
     service.answer = lambda _: Reply.of({"result": "allow", "subject": "pump-7"})
