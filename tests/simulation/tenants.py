@@ -34,7 +34,15 @@ def mount_clients(mount_point_of, application_clients, login_of=without_rules):
             is_application = application_clients and re.fullmatch(application_clients, attempt.client_id)
             client_type = ClientType.APPLICATION if is_application else ClientType.DEVICE
             who, rules = login_of(attempt)
-            return Success(client_type, rules, who, credentials_id=1, mount_point=mount_point_of(attempt))
+            mount_point = mount_point_of(attempt)  # the bystanders have none
+            return Success(
+                client_type,
+                rules,
+                who,
+                credentials_id=1,
+                mount_point=mount_point,
+                all_tenants=not mount_point,
+            )
 
         async def close(self):
             pass
