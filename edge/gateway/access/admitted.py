@@ -3,9 +3,10 @@
 import asyncio
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from edge.gateway.access.credential_limits import CredentialLimits
-from edge.gateway.access.deliveries import DeliveryCheck
+from edge.gateway.access.deliveries import may_receive
 from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
@@ -42,7 +43,7 @@ class Admitted:
         self._forget_timer(connection)
         permissions = connection.permissions = identity.permissions
         if permissions is not None and identity.rules.subscribe is not None:
-            connection.core.may_receive = DeliveryCheck(connection, permissions).may_receive
+            connection.core.may_receive = partial(may_receive, connection, permissions)
         elif connection.core.may_receive is not None:  # it may hold a filter that reaches client events
             connection.core.may_receive = UNRESTRICTED.may_receive
         if identity.expires_at is not None:
