@@ -7,18 +7,20 @@ from typing import Any
 from fastapi import APIRouter
 from pydantic import BaseModel, ConfigDict
 
-from admin.api.caller import Administrator, AppServices, Viewer
+from admin.api.caller import Administrator, AppServices, Caller, Viewer
 from admin.api.path_names import PathName
 from admin.api.revisions import Revision
 from admin.api.services import Services
 from contracts.state_record import Authentication
 from identity.errors import InvalidError
 from identity.provider_choices import ProviderChoices, files_of, provider_settings, secrets_of
+from identity.roles import UserRole
 from identity.settings import PROVIDERS
 
 router = APIRouter(prefix="/authentication", tags=["authentication"])
 
 _NEED_NO_DATABASE = ("jwt", "http")
+_MAY_HOLD_SECRETS = ("url", "jwks_url", "body")  # a service's key is often in its URL or in the request
 
 
 class ProviderModel(BaseModel):
@@ -31,7 +33,7 @@ class ProviderModel(BaseModel):
     """The zero-based position in the provider chain."""
     needs_database: bool
     settings: dict[str, Any]
-    """The stored settings, without secrets. The rest have their defaults."""
+    """The stored settings, without secrets. The rest have their defaults. Only administrators get URLs and `body`."""
     secrets: dict[str, bool]
     """Whether each secret is set."""
     settings_schema: dict[str, Any]
@@ -88,9 +90,11 @@ class GivenSettings(BaseModel):
 
 
 @router.get("")
-def show(_: Viewer, services: AppServices) -> AuthenticationModel:
+def show(caller: Viewer, services: AppServices) -> AuthenticationModel:
     """Show the providers, their stored settings, and those in effect on each gateway."""
-    return _shown(services, services.providers.choices())
+    shown = _shown(services, services.providers.choices())
+    shown.available = [_as_seen_by(caller, provider) for provider in shown.available]
+    return shown
 
 
 @router.put("/order")
@@ -110,9 +114,9 @@ def forget_order(_: Administrator, services: AppServices) -> None:
 
 
 @router.get("/providers/{name}")
-def show_provider(name: PathName, _: Viewer, services: AppServices) -> ProviderModel:
+def show_provider(name: PathName, caller: Viewer, services: AppServices) -> ProviderModel:
     """Show a provider."""
-    return _provider(name, services.providers.choices())
+    return _as_seen_by(caller, _provider(name, services.providers.choices()))
 
 
 @router.put("/providers/{name}")
@@ -152,6 +156,14 @@ def _provider(name: str, choices: ProviderChoices) -> ProviderModel:
         settings_schema=_schema(name),
         revision=choices.revision,
     )
+
+
+def _as_seen_by(caller: Caller, provider: ProviderModel) -> ProviderModel:
+    if not caller.login.role.includes(UserRole.ADMINISTRATOR):
+        for setting in provider.settings.keys() & _MAY_HOLD_SECRETS:
+            del provider.settings[setting]
+            provider.secrets[setting] = True
+    return provider
 
 
 def _schema(name: str) -> dict[str, Any]:

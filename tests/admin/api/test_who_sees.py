@@ -35,6 +35,8 @@ LEAST_ROLES = {
     "stored payload": VIEWER,
     "live payload": OPERATOR,
     "dead letter's payload": OPERATOR,
+    "provider's URL": ADMINISTRATOR,
+    "provider's request": ADMINISTRATOR,
     "another user": ADMINISTRATOR,
     "will's payload": None,
     "delayed payload": None,
