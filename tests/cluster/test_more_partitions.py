@@ -41,6 +41,9 @@ FILTERS = {
     "hooked": "copy/t/#",
 }
 HOOKS = """
+[[transformations]]
+sql = "SELECT replace(string(payload), ' pin=4711', '') AS payload FROM messages"
+
 [[rules]]
 name = "copy"
 number = 1
@@ -151,9 +154,6 @@ async def test_from_two_partitions_to_four(stack, parts, connect, spark, tmp_pat
         await peer.subscribe(FILTERS[name])
     watcher, dying = await connect("watcher"), await connect("dying", will=Will("other/will", b"gone", 1))
     await watcher.subscribe("other/#")
-    while not subscribers["hooked"].inbox:  # A hook needs the route table.
-        await watcher.publish("t/first")
-        await asyncio.sleep(1)
     rows = mqtt.read_stream(spark, "t/#", start="earliest", kafka=stack.kafka).select("topic", "payload")
     stream = rows.writeStream.format("memory").queryName("grown").trigger(processingTime="3 seconds").start()
     traffic, of_group, group_publisher = Traffic("t"), Traffic("g"), await connect("group-publisher")
@@ -161,7 +161,7 @@ async def test_from_two_partitions_to_four(stack, parts, connect, spark, tmp_pat
     publishers = asyncio.gather(*[traffic.publish(await connect(f"publisher{qos}"), qos) for qos in (1, 2)])
     states = [f"state/{number}" for number in range(8)]
     for topic in states:
-        await watcher.publish(topic, "old", retain=True)
+        await watcher.publish(topic, "old pin=4711", retain=True)
     await traffic.flows()
 
     status, output = await grow(stack, 4)
@@ -191,7 +191,7 @@ async def test_from_two_partitions_to_four(stack, parts, connect, spark, tmp_pat
     assert sorted(await watcher.payloads(2, PATIENCE)) == ["due", "gone"]
     assert all(Offsets(stack.kafka).ends(stack.topics.publishes)[number] > 20 for number in (2, 3))
     for topic in states[::2]:
-        await watcher.publish(topic, "new", retain=True)
+        await watcher.publish(topic, "new pin=4711", retain=True)
     await watcher.subscribe("state/#")
     assert {message.topic: message.payload for message in await watcher.take(8)} == dict(
         zip(states, [b"new", b"old"] * 4, strict=True)
@@ -204,7 +204,7 @@ async def test_from_two_partitions_to_four(stack, parts, connect, spark, tmp_pat
     def archived():
         files = ds.dataset(tmp_path / "archive", format="parquet", partitioning="hive")
         pairs = ((row["key"].decode(), row["value"]) for row in files.to_table(["key", "value"]).to_pylist())
-        return [(topic, payload) for topic, payload in pairs if topic.startswith("t/") and payload]
+        return [(topic, payload) for topic, payload in pairs if topic.startswith(("t/", "\0")) and payload]
 
     def stored():
         with closing(MessageStore(f"sqlite:///{tmp_path / 'messages.db'}")) as store:

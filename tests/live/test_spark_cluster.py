@@ -76,9 +76,10 @@ async def test_a_rule_that_keeps_failing_stops_nothing_and_is_reported(clustered
     assert metric("query_failures_total") == 0
     status = [sys.executable, "-m", "sluicemq", "status", "--once", "--kafka", clustered.kafka]
     output = (await asyncio.to_thread(subprocess.run, status, capture_output=True, text=True)).stdout
-    for text in (" ".join(output.split()), (clustered.data / "logs" / "router.log").read_text()):
+    log = (clustered.data / "logs" / "router.log").read_text()
+    for text, message in ((" ".join(output.split()), "a message"), (log, "s/1")):
         assert (
-            "rule alarms failed with MALFORMED_RECORD_IN_PARSING.WITHOUT_SUGGESTION on a message (partition"
+            f"rule alarms failed with MALFORMED_RECORD_IN_PARSING.WITHOUT_SUGGESTION on {message} (partition"
             in text
         )
 

@@ -72,5 +72,5 @@ def test_all_rules_match_a_large_message(spark, tmp_path):
     records = publishes(spark, {"value": bytes(4 * MIB)}).withColumn(
         "timestamp", F.timestamp_seconds("offset")
     )
-    table = routes(spark, ("out", "n1"), ("out", "n2"))
-    assert count_routed(records, table, hooks=Hooks(read_configuration(file))) == 2 * 99
+    table = routes(spark, ("t", "n1"), ("t", "n2"))
+    assert count_routed(records, table, hooks=Hooks(read_configuration(file))) == 2 + 99

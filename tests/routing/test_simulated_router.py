@@ -1,17 +1,21 @@
 """The simulation's router (tests/simulation/routes.py) has the real table's rows, and writes what Spark writes."""
 
 from collections import Counter
+from itertools import product
 from random import Random
 
 import pytest
 from pyspark.errors import PySparkException
 
+from bench.chaos.plan import DERIVED, MOVED
 from contracts import probe_record, publish_record, subscription_record
 from contracts.application_shares import share_target
+from contracts.hooked_record import PASSED_PREFIX, encode_review, is_transformable
 from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.probe_record import PROBE_KIND
 from contracts.publish_record import PublishRecord, RouteHit
 from contracts.record_format import Sharing
+from contracts.retained_record import RetainedRecord, subscriptions_header
 from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND, SubscriptionRecord
 from kafkaio.recipient_lists import RecipientLists
@@ -21,6 +25,8 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches, shape_of
 from tests.routing import rows
+from tests.routing.hooks.test_hooks import hooks
+from tests.simulation.hooks import DERIVE, MARK, MOVE, REDACT, VALIDATE, Hooks, hooks_file
 from tests.simulation.routes import Plan, Route, StaleTableError, Table, routes_in
 
 pytestmark = pytest.mark.integration
@@ -136,15 +142,18 @@ def unusual_records(table):
     ]
 
 
-def routed_by_spark(spark, records, real_rows):
+def routed_by_spark(spark, records, real_rows, hooked=None):
     shapes = {shape_of(row["route_key"]) for row in real_rows} - {None}
     publishes, routes = rows.publishes(spark, *records), rows.routes(spark, *real_rows)
-    found = route(publishes, routes, list(shapes), TOPICS, GENERATION, fences_from=FENCES_FROM).collect()
+    publishes = publishes.selectExpr("*", "timestamp_millis(0) AS timestamp")
+    found = route(
+        publishes, routes, list(shapes), TOPICS, GENERATION, hooks=hooked, fences_from=FENCES_FROM
+    ).collect()
     return Counter(comparable(row.topic, row.key.encode(), row.value, row.headers) for row in found)
 
 
-def routed_by_simulation(records, table):
-    plan = Plan(table, TOPICS, GENERATION, FENCES_FROM)
+def routed_by_simulation(records, table, hooked=None):
+    plan = Plan(table, TOPICS, GENERATION, FENCES_FROM, hooked)
     return Counter(comparable(*routed) for record in records for routed in plan.route(**record))
 
 
@@ -170,6 +179,25 @@ def test_both_write_the_same_records(spark, tables):
         for offset, content in enumerate(contents)
     ]
     assert routed_by_simulation(records, table) == routed_by_spark(spark, records, real_rows)
+
+
+def test_both_apply_hooks_alike(spark, tables, tmp_path):
+    real_rows, table = tables(0)
+    hooked = hooks(spark, tmp_path, hooks_file(VALIDATE, REDACT, MARK, MOVE, DERIVE))
+    birth = "$sparkplug/certificates/spBv1.0/g/NBIRTH/n"
+    names = "a/b", f"a/{MOVED}b", f"{DERIVED}a", "$SYS/a", birth, f"$tenant/{MOVED}{birth}"
+    contents = [control_record(probe_record.encode_hooked_headers(TOPICS.hooked))]
+    for name, payload in product(names, (b"pin=1", b"invalid")):
+        record = PublishRecord(name, payload, "publisher", "gw1", 1, retain=True)
+        headers = publish_record.encode_headers(record)
+        records = [(name.encode(), payload, headers), ((PASSED_PREFIX + name).encode(), payload, headers)]
+        if is_transformable(name):  # coordinators leave no other value to the router
+            records.append((name.encode(), payload, [*headers, subscriptions_header({0: 1})]))
+            records.append(encode_review(RetainedRecord(record, 0, 5)))
+        contents += (dict(zip(("key", "value", "headers"), fields, strict=True)) for fields in records)
+    records = [{"partition": 1, "offset": offset} | content for offset, content in enumerate(contents)]
+    expected = routed_by_simulation(records, table, Hooks(hooked.configuration))
+    assert expected == routed_by_spark(spark, records, real_rows, hooked)
 
 
 def test_both_stop_at_a_fence_for_a_newer_table(spark, tables):

@@ -37,7 +37,9 @@ def test_hooks_over_rollovers_and_a_restart(spark: SparkSession, broker: Broker,
     broker.subscribe("c1", "#", "n1")
     broker.flush()
     file = configured(tmp_path)
-    records = broker.records(broker.topics.downlink("n1"), seconds=300)
+    broker.create(broker.topics.of_hooked(1))
+    delivered = broker.records(broker.topics.downlink("n1"), seconds=300)
+    handed_back = broker.records(broker.topics.hooked, seconds=300)
     taken: list[tuple[str, int]] = []
     highest: dict[int, int] = {}
     generations: set[bytes | None] = set()
@@ -45,10 +47,10 @@ def test_hooks_over_rollovers_and_a_restart(spark: SparkSession, broker: Broker,
     def take(record: Taken) -> None:
         headers = dict(record.headers)
         if is_answer(record.headers):
-            generations.add(headers["generation"])
+            generations.update([headers["generation"]] if "generation" in headers else ())
             return
         route = decode_route(record.headers)
-        if route.offset > highest.get(route.partition, -1):  # as a gateway does
+        if route.offset > highest.get(route.partition, -1):  # as gateways and the intake do
             highest[route.partition] = route.offset
             taken.append((route.topic, int(record.value or b"")))
             assert headers["user-property:site"] == b"north"
@@ -58,8 +60,9 @@ def test_hooks_over_rollovers_and_a_restart(spark: SparkSession, broker: Broker,
             broker.publish("debug/b1", b"")
             broker.publish("boiler/b1", b"%d" % number)
         broker.flush()
-        while ("alarm/boiler/b1", numbers[-1]) not in taken:
-            take(next(records))
+        for topic, records in (("boiler/b1", delivered), ("alarm/boiler/b1", handed_back)):
+            while (topic, numbers[-1]) not in taken:
+                take(next(records))
 
     with running_router(spark, broker, tmp_path, rollover="seamless", hooks_file=file):
         number = 0

@@ -113,8 +113,8 @@ def test_an_edit_may_remove_a_lookup_with_its_file(spark, file, watched, tmp_pat
 def test_a_running_router_switches_at_one_message(spark, broker, file, tmp_path):
     """No message is routed under both versions, so no consumer can see a duplicate or miss one."""
     broker.create_nodes("n1")
-    broker.subscribe("c1", "#", "n1")
-    records = (record for record in broker.records(broker.topics.downlink("n1"), seconds=240) if record.value)
+    broker.create(broker.topics.of_hooked(1))
+    records = (record for record in broker.records(broker.topics.hooked, seconds=240) if record.value)
     seen: dict[int, set[str]] = {}
 
     def publish_until(topic):

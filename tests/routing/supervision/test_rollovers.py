@@ -6,6 +6,8 @@ from unittest.mock import MagicMock
 import pytest
 from pyspark.errors import PySparkException
 
+from routing.hooks.configuration import HooksConfiguration
+from routing.supervision import announcer
 from routing.supervision.overlap import PreparedQuery
 from routing.supervision.planning import BACKLOG_RECORDS
 from routing.supervision.supervisor import PROOF_RECORDS, SECONDS_TO_PASS, Supervisor
@@ -24,9 +26,14 @@ class Router:
         monkeypatch.setattr("routing.supervision.supervisor.DrainBarrier", lambda *_: self.barrier)
         monkeypatch.setattr("routing.supervision.supervisor.BACK_OFF_SECONDS", 0)
         monkeypatch.setattr("routing.supervision.planning.STALE_RECORDS", float("inf"))
+        monkeypatch.setattr(announcer, "create_hooked_topic", lambda *_: None)
+        monkeypatch.setattr(announcer, "announce_transformations", self.announce)
         self.supervisor = Supervisor(
             self.prepare, lambda: None, "unused:9092", TOPICS, path, None, 1e-9, path
         )
+
+    def announce(self, _kafka, _topics, digest):
+        self.events.append(f"announce {digest!r}")
 
     def passed(self, _generation, _seconds):
         return self.cluster.ends()
@@ -82,9 +89,19 @@ def test_a_change_causes_one_rollover(router, cause):
 
 
 def test_hooks_with_lookups_are_reloaded_in_every_interval(router):
-    router.supervisor.hooks = SimpleNamespace(poll=lambda: False, needs_reloads=True, failures=None)
+    router.supervisor.hooks = SimpleNamespace(
+        poll=lambda: False, needs_reloads=True, failures=None, configuration=HooksConfiguration()
+    )
     router.supervisor.run()
     assert router.supervisor.stats.rollovers == INTERVALS
+
+
+@pytest.mark.parametrize(("has_had_hooks", "events"), [(False, []), (True, ["announce ''"])])
+def test_a_router_without_hooks_ends_the_transformations_before_it_routes(router, has_had_hooks, events):
+    if has_had_hooks:
+        router.cluster.topics[TOPICS.hooked] = router.cluster.topics[APP]
+    router.supervisor.run()
+    assert router.events == [*events, "start 1", "stop 1"]
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ FAULTS = {
         ],
         violates={Guarantee.SUBSCRIPTIONS},
         needs=[{"hooks"}],
-        seed=1,
+        seed=14,
     ),
     "value-not-awaited": PlantedFault(
         invariant="I9",
@@ -24,7 +24,7 @@ FAULTS = {
         edits=[Edit("coordinator.retained.awaited:AwaitedValues.take", "if notice.is_settled:", "if True:")],
         violates={Guarantee.RETAINED},
         needs=[{"hooks"}],
-        seed=1,
+        seed=14,
     ),
     "hooked-repeats": PlantedFault(
         invariant="I4",
@@ -34,6 +34,6 @@ FAULTS = {
         ],
         violates={Guarantee.NO_DUPLICATES},
         needs=[{"hooks"}, {"frequent_rollovers"}],
-        seed=1,
+        seed=14,
     ),
 }
