@@ -16,8 +16,9 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.sparkplug_topics import CERTIFICATE_PATTERN
 from sluicemq.formats.topics import validate_topic
 
-PUBLISH, RETAIN = "publish", "retain"
-"""The `filter` of a record in `tbmq.msg.hooked`: publish it on its new topic, or only retain it."""
+PUBLISH, RETAIN, SETTLE = "publish", "retain", "settle"
+"""The `filter` of a record in `tbmq.msg.hooked`: publish it on its new topic, or only retain it. The third follows
+whatever has become of a message with a `Notice`, and has its published topic."""
 PASSED_PREFIX = "\0passed\0"
 """Before the topic, in the key of a message of `tbmq.msg.all` that hooks have produced. It passes none again."""
 REVIEW_PREFIX = "\0review\0"
@@ -28,8 +29,8 @@ TRANSFORMATIONS_TOPIC = "$SYS/router/transformations"
 """Has a retained message while there are transformations. Its stamp is the one that all values need."""
 NOTICE_PREFIX = b"\0awaited\0"
 """Before the topic, in the key of a `Notice`."""
-AWAITED_SECONDS = 3.0
-"""How long a notice makes reads wait, so that clients can subscribe without a router."""
+AWAITED_SECONDS = 30.0
+"""The longest that a notice makes reads wait. It outlasts a failover, but clients can subscribe without a router."""
 
 _SETTLED = "settled"
 _CERTIFICATE = re.compile(CERTIFICATE_PATTERN)
@@ -48,7 +49,7 @@ class Notice(NamedTuple):
     offset: int
     """Of the message in `tbmq.msg.all`."""
     is_settled: bool = False
-    """It has passed them, and has got another topic."""
+    """It has passed them, and has left no value on this topic."""
 
     def encode(self) -> tuple[bytes, h.Headers]:
         """The key and the headers."""
@@ -69,7 +70,7 @@ class HookedRecord(NamedTuple):
     """A record of `tbmq.msg.hooked`."""
 
     action: str
-    """`PUBLISH` or `RETAIN`."""
+    """`PUBLISH`, `RETAIN` or `SETTLE`."""
     source: tuple[int, int]
     """The source partition and offset. A rule's output has a virtual partition."""
     result: RetainedRecord

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import NamedTuple, override
 
 from contracts import hooked_record, probe_record
-from contracts.hooked_record import HookedRecord
+from contracts.hooked_record import HookedRecord, Notice
 from contracts.link.port import Result
 from contracts.retained_record import RetainedRecord
 from contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
@@ -28,7 +28,11 @@ class _Taken(NamedTuple):
 
     offset: int
     outputs: int
-    """Bit n is set once the output of rule n is taken. Bit 0 stands for the message itself."""
+    """What is taken of it: `_SETTLED`, the message itself in bit 1, and the output of rule n in bit n + 1."""
+
+
+_SETTLED = 1
+"""The bit for a message whose notice needs no further record."""
 
 
 class HookedSource(Source):
@@ -81,7 +85,7 @@ class HookedSource(Source):
         taken = self._taken.get(partition_at_source(partition))
         if taken is None or offset > taken.offset:
             return False
-        return offset < taken.offset or bool(taken.outputs & _output_bit(partition))
+        return offset < taken.offset or bool(taken.outputs & _output_bit(entry.content))
 
     @override
     def _apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
@@ -90,18 +94,25 @@ class HookedSource(Source):
         if isinstance(content, bytes) or self.is_duplicate(entry):
             return
         if isinstance(content, HookedMessage | HookedRecord):
-            self._take(*content.source)
-        if isinstance(content, HookedRecord):
-            effects.retained += self._retain(content)
-        else:
+            self._take(*content.source, _output_bit(content))
+        if not isinstance(content, HookedRecord):
             self._publish(entry, prepared, effects)
+        elif content.action == hooked_record.SETTLE:
+            effects.retained.append(Notice(content.result.topic, *content.source, is_settled=True))
+        elif stored := self._retain(content):
+            effects.retained += stored
+            # The value itself ends the wait. A notice is in another partition, and could be read before it.
+            self._take(*content.source, _SETTLED)
 
-    def _take(self, partition: int, offset: int) -> None:
+    def _take(self, partition: int, offset: int, output: int) -> None:
         source = partition_at_source(partition)
         taken = self._taken.pop(source, None)
         earlier_outputs = taken.outputs if taken is not None and taken.offset == offset else 0
-        self._taken[source] = _Taken(offset, earlier_outputs | _output_bit(partition))
+        self._taken[source] = _Taken(offset, earlier_outputs | output)
 
 
-def _output_bit(partition: int) -> int:
-    return 1 << ((partition - RULES) // RULE_STRIDE if is_of_rule(partition) else 0)
+def _output_bit(content: HookedMessage | HookedRecord) -> int:
+    if isinstance(content, HookedRecord) and content.action == hooked_record.SETTLE:
+        return _SETTLED
+    partition, _ = content.source
+    return 2 << ((partition - RULES) // RULE_STRIDE if is_of_rule(partition) else 0)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import override
 
 from contracts import session_event
+from contracts.hooked_record import Notice
 from contracts.link import messages
 from contracts.link.envelope import Envelope, SpoolPosition
 from contracts.link.leases import (
@@ -48,8 +49,8 @@ class Effects:
     """The effects of one batch from one source."""
 
     publishes: list[Prepared] = field(default_factory=list)
-    retained: list[RetainedRecord] = field(default_factory=list)
-    """Values that have passed the transformations."""
+    retained: list[RetainedRecord | Notice] = field(default_factory=list)
+    """Values that have passed the transformations, and notices of the messages that leave none."""
     records: list[LogRecord] = field(default_factory=list)
     subscriptions: list[tuple[int, LogRecord]] = field(default_factory=list)
     """With their sequence numbers."""

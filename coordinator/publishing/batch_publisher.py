@@ -54,6 +54,7 @@ class BatchPublisher:
         delaying: DelayedPublisher,
         retained: RetainedQuota,
     ) -> None:
+        self._context = context
         self._kafka = context.kafka
         self._topics = context.topics
         self._partitioner = context.partitioner
@@ -140,9 +141,12 @@ class BatchPublisher:
         self._admit(message)
         return [result] if message.retain else []
 
-    def write_retained(self, transaction: Transaction, records: Sequence[RetainedRecord]) -> None:
-        """Add the result of `prepare_retained` to an open transaction."""
+    def write_retained(self, transaction: Transaction, records: Sequence[RetainedRecord | Notice]) -> None:
+        """Add notices, and the result of `prepare_retained`, to an open transaction."""
         for record in records:
+            if isinstance(record, Notice):
+                self._notify(transaction, record, None)
+                continue
             headers = retained_record.encode_headers(record)
             transaction.produce(
                 self._topics.retained, record.record.payload or None, record.topic.encode(), headers
@@ -196,9 +200,6 @@ class BatchPublisher:
         headers = message.headers
         if isinstance(message, HookedMessage) and (stamp := message.stamp) is not None:
             headers = [*headers, *stamp.headers]
-            self._notify(
-                transaction, Notice(message.published_topic, *message.source, is_settled=True), report
-            )
         headers = [*retained_headers(headers, read), retained_record.id_header(*position)]
         value = message.payload or None  # an empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]
         transaction.produce(self._topics.retained, value, message.topic.encode(), headers, on_delivery=report)
@@ -217,9 +218,14 @@ class BatchPublisher:
         stamp = message.stamp if isinstance(message, HookedMessage) else None
         return self._retained.admit(message, original_bytes=stamp.size if stamp else 0)
 
+    def _may_have_transformations(self) -> bool:
+        if self._retained.allowance.is_loading:  # the announcement is in the log that is being loaded
+            return self._topics.hooked in self._context.topic_cache.names
+        return bool(self._retained.view.transformations)
+
     def _is_left_to_hooks(self, publish: Prepared) -> bool:
         """Whether it is to be retained, but must pass transformations first."""
-        if not publish.subscriptions_read or not self._retained.view.transformations:
+        if not publish.subscriptions_read or not self._may_have_transformations():
             return False
         return is_transformable(publish.message.topic) and not isinstance(publish.message, HookedMessage)
 

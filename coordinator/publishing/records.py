@@ -18,7 +18,7 @@ from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
 class HookedMessage(InboundMessage):
     """What hooks have made of a message. It passes none again."""
 
-    __slots__ = ("published_topic", "source", "stamp")
+    __slots__ = ("source", "stamp")
 
     def __init__(self, hooked: HookedRecord) -> None:
         record = hooked.result.record
@@ -28,7 +28,6 @@ class HookedMessage(InboundMessage):
         self.source = hooked.source
         self.stamp = hooked.result.stamp
         """Set if it is to be retained."""
-        self.published_topic = self.stamp.as_published(record).topic if self.stamp else record.topic
 
 
 class Prepared(NamedTuple):

@@ -3,13 +3,14 @@
 Such a publish is acknowledged before its value is stored. A client that subscribed at once would get the previous one.
 So the publish's transaction leaves a notice in the retained log, and a read of that topic waits for the result.
 
-A message that a transformation drops has no result, and a stopped router makes none. So a notice lapses, and the
-read gets the previous value. If the result comes after all, it is sent like any that raced with the SUBSCRIBE.
+If a transformation drops the message or changes its topic, a second notice ends the wait. A stopped router makes
+neither, so a notice also lapses, and the read gets the previous value. The result is then sent like any that raced
+with the SUBSCRIBE.
 """
 
 import asyncio
 import time
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
@@ -36,8 +37,9 @@ class AwaitedValues:
 
     def __init__(self, view: RetainedView) -> None:
         self._view = view
-        self._by_topic: TopicIndex[list[_Awaited]] = TopicIndex()
-        self._by_age: deque[_Awaited] = deque()
+        self._by_topic: TopicIndex[deque[_Awaited]] = TopicIndex()
+        self._by_age: OrderedDict[_Awaited, deque[_Awaited]] = OrderedDict()
+        """Each with all of its topic."""
         self._timer: asyncio.TimerHandle | None = None
 
     def take(self, notice: Notice) -> None:
@@ -50,17 +52,18 @@ class AwaitedValues:
             return
         awaited = _Awaited(notice, time.monotonic() + AWAITED_SECONDS)
         if (of_topic := self._by_topic.get(notice.topic)) is None:
-            self._by_topic.put(notice.topic, [awaited])
-        else:
-            of_topic.append(awaited)
-        self._by_age.append(awaited)
+            of_topic = deque()
+            self._by_topic.put(notice.topic, of_topic)
+        of_topic.append(awaited)
+        self._by_age[awaited] = of_topic
         if self._timer is None:
             self._lapse()
 
     def settle(self, topic: str, partition: int, offset: int) -> None:
         """The topic's messages up to this position of `tbmq.msg.all` have passed the transformations."""
-        if self._by_age:
-            self._end(topic, lambda notice: notice.partition == partition and notice.offset <= offset)
+        of_topic = self._by_topic.get(topic) if self._by_age else None
+        while of_topic and of_topic[0].notice.partition == partition and of_topic[0].notice.offset <= offset:
+            self._end_oldest(topic, of_topic)
 
     def after(self, filters: Iterable[str], proceed: Callable[[], None]) -> None:
         """Call back, perhaps at once, when the values that match these filters by now are stored or have lapsed."""
@@ -81,13 +84,12 @@ class AwaitedValues:
         if self._timer is not None:
             self._timer.cancel()
 
-    def _end(self, topic: str, is_over: Callable[[Notice], bool]) -> None:
-        of_topic = self._by_topic.get(topic) or []
-        ended = [awaited for awaited in of_topic if is_over(awaited.notice)]
-        of_topic[:] = [awaited for awaited in of_topic if not is_over(awaited.notice)]
+    def _end_oldest(self, topic: str, of_topic: deque[_Awaited]) -> None:
+        awaited = of_topic.popleft()
+        del self._by_age[awaited]
         if not of_topic:
             self._by_topic.remove(topic)
-        for reader in (reader for awaited in ended for reader in awaited.readers):
+        for reader in awaited.readers:
             reader.missing -= 1
             if not reader.missing:
                 # Later, because the log's position advances only after the batch that has the result.
@@ -95,9 +97,9 @@ class AwaitedValues:
 
     def _lapse(self) -> None:
         self._timer = None
-        now = time.monotonic()
-        while self._by_age and self._by_age[0].lapses_at <= now:
-            notice = self._by_age.popleft().notice
-            self._end(notice.topic, notice.__eq__)
-        if self._by_age:
-            self._timer = asyncio.get_running_loop().call_later(self._by_age[0].lapses_at - now, self._lapse)
+        while self._by_age:
+            oldest, of_topic = next(iter(self._by_age.items()))
+            if (seconds := oldest.lapses_at - time.monotonic()) > 0:
+                self._timer = asyncio.get_running_loop().call_later(seconds, self._lapse)
+                return
+            self._end_oldest(oldest.notice.topic, of_topic)

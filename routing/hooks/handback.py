@@ -8,7 +8,8 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts import retained_record
-from contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, REVIEW_PREFIX, REVIEWED
+from contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, REVIEW_PREFIX, REVIEWED, SETTLE
+from contracts.publish_record import RouteHit, routes_header
 from contracts.route_table import KAFKA
 from contracts.routed_record import RULES
 from routing.hooks.messages import ORIGINAL
@@ -21,6 +22,26 @@ from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_PUBLISH_RECORD_BYTES
 
 _PREFIX = "_prefix"
+
+
+def add_settlements(records: DataFrame, kafka_topic: str) -> DataFrame:
+    """Follow each record of `tbmq.msg.all` that is yet to be retained with one that says that it has passed the hooks.
+
+    That one bypasses them, so it reaches `tbmq.msg.hooked` even if the message is dropped.
+    """
+    key = F.col("key")
+    is_message = ~F.startswith(key, F.lit(b"\0"))
+    is_awaited = is_message & has_header(F.col("headers"), retained_record.SUBSCRIPTIONS_READ)
+    name, route = routes_header([RouteHit(SETTLE, kafka_topic, KAFKA)])
+    settlement = F.struct(
+        F.concat(F.lit(KAFKA_ONLY.encode()), key).alias("key"),
+        F.lit(b"").alias("value"),
+        F.array(header(name, F.lit(route))).cast(HEADERS_DDL).alias("headers"),
+    )
+    rows = F.array(F.struct("key", "value", "headers"), F.when(is_awaited, settlement))
+    return records.select(
+        F.inline(F.filter(rows, lambda row: row.isNotNull())), "partition", "offset", "timestamp"
+    )
 
 
 def read_with_originals(records: DataFrame, exact_guard: bool) -> DataFrame:

@@ -13,7 +13,7 @@ from routing.errors import HooksError
 from routing.hooks.analysis import describe_error, lenient
 from routing.hooks.certificates import as_births, as_certificates
 from routing.hooks.configuration import HooksConfiguration, Rule, read_configuration
-from routing.hooks.handback import hand_back, is_review, read_with_originals
+from routing.hooks.handback import add_settlements, hand_back, is_review, read_with_originals
 from routing.hooks.messages import SOURCE, as_messages
 from routing.hooks.rules import apply_rules
 from routing.hooks.transformations import handle_failures, load_lookup, transform
@@ -81,7 +81,8 @@ class Hooks:
         for earlier in reversed(self.replaced):
             is_earlier = before_offsets(earlier.ends)
             digest = F.when(is_earlier, earlier.configuration.digest).otherwise(digest)
-        return hand_back(self.publishes(records, exact_guard), digest, hooked_topic)
+        publishes = self.publishes(add_settlements(records, hooked_topic), exact_guard)
+        return hand_back(publishes, digest, hooked_topic)
 
     def publishes(self, records: DataFrame, exact_guard: bool) -> DataFrame:
         """Like `read_publishes`, with all transformations and rules applied, and with the column `_original`.

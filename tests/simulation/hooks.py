@@ -8,7 +8,15 @@ from functools import cached_property
 from bench.chaos.history import HOOK_MARK
 from bench.chaos.plan import DERIVED, MOVED
 from contracts import retained_record
-from contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, REVIEW_PREFIX, REVIEWED, is_transformable
+from contracts.hooked_record import (
+    PASSED_PREFIX,
+    PUBLISH,
+    RETAIN,
+    REVIEW_PREFIX,
+    REVIEWED,
+    SETTLE,
+    is_transformable,
+)
 from contracts.retained_record import HookStamp
 from contracts.routed_record import RULE_STRIDE, RULES
 from routing.hooks.configuration import HooksConfiguration
@@ -52,6 +60,11 @@ class Hooks:
 
     def apply(self, partition, topic, payload, headers):
         """Yields (action, source partition, topic, payload, headers). Without an action, the router delivers it."""
+        yield from self._results(partition, topic, payload, headers)
+        if not topic.startswith("\0") and h.first(headers, retained_record.SUBSCRIPTIONS_READ) is not None:
+            yield SETTLE, partition, topic, b"", []
+
+    def _results(self, partition, topic, payload, headers):
         if topic.startswith(PASSED_PREFIX):
             yield None, partition, topic.removeprefix(PASSED_PREFIX), payload, headers
             return

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.hooked_record import PUBLISH, RETAIN
+from contracts.hooked_record import PUBLISH, RETAIN, SETTLE, Notice
 from contracts.link.port import InboundMessage, Result
 from contracts.probe_record import PROBE_KEY
 from contracts.routed_record import MAX_RULES, ROUTED_HEADERS, RULE_STRIDE, RULES, encode_id
@@ -50,6 +50,15 @@ def test_each_output_is_taken_once_and_in_order(generations):
         reached = max(reached, end)
         hooked = source(hooked.metadata)
     assert taken == OUTPUTS
+
+
+def test_a_notice_ends_the_wait_only_if_no_value_does():
+    hooked = source()
+    apply(hooked, 0, 0, RETAIN)
+    assert apply(hooked, 0, 0, SETTLE).retained == []
+    apply(hooked, 0, 1, PUBLISH)
+    for offset in (1, 2):
+        assert apply(hooked, 0, offset, SETTLE).retained == [Notice("t", 0, offset, is_settled=True)]
 
 
 def test_a_marker_is_no_rejected_record_but_a_bad_topic_is():

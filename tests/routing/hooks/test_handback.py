@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from contracts import hooked_record
-from contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, encode_review
+from contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, SETTLE, encode_review
 from contracts.probe_record import PROBE_KEY, encode_hooked_headers, is_answer
 from contracts.publish_record import MessageProperties, PublishRecord, RouteHit, encode_headers
 from contracts.retained_record import RetainedRecord, subscriptions_header
@@ -77,7 +77,8 @@ def written(spark, hooked):
 
 
 def handed_back(records):
-    return [hooked_record.decode(row.value, row.headers) for row in records if row.topic == TOPICS.hooked]
+    found = (hooked_record.decode(row.value, row.headers) for row in records if row.topic == TOPICS.hooked)
+    return [hooked for hooked in found if hooked.action != SETTLE]
 
 
 def test_only_a_new_topic_or_a_value_to_retain_goes_back(written):
@@ -91,7 +92,10 @@ def test_only_a_new_topic_or_a_value_to_retain_goes_back(written):
         )
 
     certificate = CASES["certificate"]["key"].decode()
-    assert {name: list(map(summary, found)) for name, found in written.items() if name != "marker"} == {
+    summaries = {name: list(map(summary, found)) for name, found in written.items() if name != "marker"}
+    for name in summaries.keys() - {"plain", "passed", "review", "moved review"}:
+        assert summaries[name].pop() == (SETTLE, CASES[name]["key"].decode(), b""), name
+    assert summaries == {
         "plain": [("n1", "door", HIDDEN)],
         "retained": [("n1", "door", HIDDEN), (RETAIN, "door", HIDDEN)],
         "dropped": [],
