@@ -13,6 +13,7 @@ from contracts.publish_record import SUBSCRIPTIONS_READ
 from contracts.retained_record import HookStamp, RecordHeaders, RetainedRecord
 from contracts.routed_record import decode_id, decode_route, encode_id
 from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.sparkplug_topics import CERTIFICATE_PATTERN
 from sluicemq.formats.topics import validate_topic
 
@@ -80,9 +81,12 @@ class HookedRecord(NamedTuple):
 
 
 def decode(value: bytes | None, headers: RecordHeaders) -> HookedRecord:
-    """Raises `ContractError` if the record is malformed."""
+    """Raises `RecordError` if the record is malformed."""
     route = decode_route(headers)
-    validate_topic(route.topic)
+    try:
+        validate_topic(route.topic)
+    except TopicError as error:
+        raise RecordError(str(error)) from None
     own_headers = headers[:-3]
     message = publish_record.decode(route.topic.encode(), value, own_headers)
     stamp = retained_record.decode_stamp(own_headers)

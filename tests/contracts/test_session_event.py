@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from contracts.application_progress import Progress
+from contracts.login import Login
 from contracts.session_event import (
     ADMINISTRATIVE_ACTION,
     CHANGE,
@@ -22,6 +23,8 @@ from contracts.session_event import (
     ExchangesChanged,
     Granted,
     InboundExchange,
+    LoginChecked,
+    LoginCheckRequested,
     Rejected,
     SessionAnswer,
     SessionEvent,
@@ -46,6 +49,8 @@ SUBSCRIBED = Subscribed(
     "gw1", "c1", (Subscription("a/ü", 1), Subscription("$share/g/+", 2, True, True, 2, 7))
 )
 EVENTS: list[SessionEvent] = [
+    LoginCheckRequested("gw1", "c1", Login("x509:fleet", "pump"), "192.0.2.7"),
+    CommandGiven("k1", "hand_over", holder="basic:old", successor="jwt"),
     CONNECT,
     ConnectionEnded("gw1", "b1", "c1", None, 7),
     ConnectionEnded("gw1", "b1", "c1", 60, 7, will_delay=5),
@@ -71,6 +76,7 @@ ANSWERS: list[SessionAnswer] = [
     Granted("id", "c1", True, 60, (Subscription("a"),), (InboundExchange(1, "confirmed", 2, 3),), True, True),
     Granted("id", "c1", True, 60, application=Progress(7, acked=(9, 10))),
     Rejected("c1", 0x8E),
+    LoginChecked("c1", is_allowed=False),
     ChangeWanted("id", "c1", "k1", (Subscription("a", 1, by_administrator=True),), ("b",)),
 ]
 
