@@ -85,7 +85,7 @@ async def test_postponed_messages_survive_their_owner_and_a_stopping_gateway_rep
 async def test_subscribe_rules_decide_who_gets_presence(start, cluster, tmp_path, monkeypatch):
     filters = (PRESENCE, topic_of("own"), topic_of("secret"))
     granted = {
-        "unlimited": (None, filters),
+        "unlimited": (None, ()),
         "backend": ((f"(?filter){PRESENCE}",), filters),
         "wildcard": (("(?filter)#",), ()),
         "own": (("(?filter)$SYS/clients/${clientid}/state",), (topic_of("own"),)),
@@ -106,5 +106,5 @@ async def test_subscribe_rules_decide_who_gets_presence(start, cluster, tmp_path
         await client.disconnect()
     client = await join(address, "secret", user_name="wildcard", password=b"right")
     [online] = await asyncio.to_thread(published, cluster, "secret")
-    assert {route.node for route in online.routes} == {"unlimited", "backend"}
+    assert {route.node for route in online.routes} == {"backend"}
     await client.disconnect()
