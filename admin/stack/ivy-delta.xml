@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars of Delta Lake for the Spark that we run on (contracts.archive.DELTA_PACKAGE), for who wants archives to be its
+<!-- The jars of Delta Lake for the Spark that we run on (sluicemq.formats.archive.DELTA_PACKAGE), for who wants archives to be its
      tables. Each is named by itself: what else they depend on, Spark has. -->
 <ivy-module version="2.0">
   <info organisation="sluicemq" module="delta"/>

@@ -38,10 +38,6 @@ def services() -> dict[str, Any]:
     return read_project()["services"]
 
 
-def test_the_released_path_gives_the_same_project():
-    assert read_project(ROOT / "docs/deploy/compose.yaml") == read_project()
-
-
 @pytest.mark.parametrize(
     ("value", "expected"), [("", ROOT / "deploy/kafka.properties"), ("/etc/own", "/etc/own")]
 )

@@ -1,3 +1,0 @@
-"""The released name of `sluicemq.formats.errors`."""
-
-from sluicemq.formats.errors import *  # noqa: F403

@@ -1,3 +1,0 @@
-"""The released name of `sluicemq.kafka.errors`."""
-
-from sluicemq.kafka.errors import *  # noqa: F403

@@ -1,3 +1,0 @@
-"""The released name of `sluicemq.columns.messages`."""
-
-from sluicemq.columns.messages import *  # noqa: F403
