@@ -12,7 +12,7 @@ This module must import no library.
 import sys
 from collections.abc import Callable
 
-from contracts.admin_error import AdminError as AdminError
+from sluicemq.contracts.admin_error import AdminError as AdminError
 
 
 class UsageError(AdminError):

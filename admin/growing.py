@@ -16,9 +16,9 @@ from admin.backup.logs import Logs
 from admin.cluster.integrations import current_worker
 from admin.cluster.states import ALIVE, StateReader
 from admin.errors import AdminError, KafkaUnavailableError
-from contracts.consumer_groups import sessions_group
-from kafkaio.topics import partition_count
+from sluicemq.contracts.consumer_groups import sessions_group
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka_io.topics import partition_count
 
 SECONDS_TO_CATCH_UP = 90.0
 """A router that still runs stores its position once a minute."""

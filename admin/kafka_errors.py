@@ -1,12 +1,12 @@
-"""Translates the errors of kafkaio into those of the command line and the API."""
+"""Translates the errors of sluicemq.kafka_io into those of the command line and the API."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from admin.errors import AdminError, KafkaUnavailableError, UsageError
-from kafkaio import KafkaException
-from kafkaio.topics import TopicRejectedError
-from sluicemq.kafka.errors import KafkaConfigError, KafkaIOError, KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaConfigError, KafkaIOError, KafkaNotReadyError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.topics import TopicRejectedError
 
 
 @contextmanager

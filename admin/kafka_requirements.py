@@ -5,22 +5,22 @@ from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 
-from contracts.consumer_groups import sessions_group
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.record_sizes import RECORD_LIMIT
-from kafkaio import KafkaConnection, KafkaException
-from kafkaio.admin.acls import (
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.record_sizes import RECORD_LIMIT
+from sluicemq.kafka_io import KafkaConnection, KafkaException
+from sluicemq.kafka_io.admin.acls import (
     is_denied,
     missing_group_acls,
     missing_topic_acls,
     missing_transaction_acls,
     transaction_error,
 )
-from kafkaio.admin.topic_admin import TopicAdmin
-from kafkaio.clients import READER_GROUP
-from kafkaio.groups.members import GroupDescriber
-from kafkaio.metadata import NO_TOPIC_ID, Metadata
-from kafkaio.shared_clients import shared_clients
+from sluicemq.kafka_io.admin.topic_admin import TopicAdmin
+from sluicemq.kafka_io.clients import READER_GROUP
+from sluicemq.kafka_io.groups.members import GroupDescriber
+from sluicemq.kafka_io.metadata import NO_TOPIC_ID, Metadata
+from sluicemq.kafka_io.shared_clients import shared_clients
 
 OLDEST_KAFKA = "3.3"
 _WITH_TOPIC_IDS = 10

@@ -1,4 +1,4 @@
-"""Creates and checks the Kafka topics specified in contracts.kafka_topics."""
+"""Creates and checks the Kafka topics specified in sluicemq.contracts.kafka_topics."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
-from contracts.kafka_topics import (
+from sluicemq.contracts.kafka_topics import (
     MIN_IN_SYNC,
     SAFE_IN_SYNC,
     SAFE_REPLICATION,
@@ -14,16 +14,16 @@ from contracts.kafka_topics import (
     KafkaTopic,
     KafkaTopics,
 )
-from contracts.record_sizes import (
+from sluicemq.contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
     sized_for,
 )
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import Kafka
-from kafkaio.admin.topic_admin import TopicAdmin, TopicState
-from kafkaio.topics import configured_overrides, create_topics
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.admin.topic_admin import TopicAdmin, TopicState
+from sluicemq.kafka_io.topics import configured_overrides, create_topics
 
 SECONDS_TO_ANSWER = 15
 """How long to try to reach Kafka."""

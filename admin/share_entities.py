@@ -14,15 +14,15 @@ from admin.cluster.downlinks import paused_if_allowed
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
-from contracts.application_shares import filter_of
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
-from contracts.shared_record import is_group
-from identity.changes import record_change
+from sluicemq.contracts.application_shares import filter_of
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.topics import canonical_filter, validate_filter
+from sluicemq.identity.changes import record_change
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
+    from sluicemq.identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
 
 
 @dataclass(frozen=True)
@@ -206,7 +206,7 @@ class ShareEntities:
         """Record Kafka's partition count in the database, and report any change."""
         if self.stored is None:
             return
-        from identity.shared_subscriptions import SharedSubscription
+        from sluicemq.identity.shared_subscriptions import SharedSubscription
 
         entity = SharedSubscription(filter, partitions)
         known = {subscription.filter: subscription for subscription in self.stored.list()}.get(filter)
@@ -220,7 +220,7 @@ class ShareEntities:
         """Delete a filter from the database; return whether it existed."""
         if self.stored is None:
             return False
-        from identity.errors import EntryNotFoundError
+        from sluicemq.identity.errors import EntryNotFoundError
 
         try:
             self.stored.remove(filter)

@@ -8,15 +8,15 @@ from admin.clients.view import ClusterView
 from admin.cluster.drops import MostDropped, most_dropped_of
 from admin.cluster.states import StateView
 from admin.kafka_errors import admin_errors
-from contracts import tenant_record
-from contracts.quotas import NEARLY_FULL
-from contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
-from identity.errors import InvalidError
-from identity.limits import Limits, check_limits, typed_count, typed_value
-from identity.revisions import revision_of
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts import tenant_record
+from sluicemq.contracts.quotas import NEARLY_FULL
+from sluicemq.contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
 from sluicemq.formats.mount_points import MountPoint, split_client_id
 from sluicemq.formats.topics import SHARE_PREFIX
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.limits import Limits, check_limits, typed_count, typed_value
+from sluicemq.identity.revisions import revision_of
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 LABELS = {
     "sessions": "sessions",

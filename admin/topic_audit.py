@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from admin.kafka_topics import Difference, compare
-from contracts.kafka_topics import (
+from sluicemq.contracts.kafka_topics import (
     COMPRESSION,
     MARKER_TOPICS,
     MIN_IN_SYNC,
@@ -14,16 +14,16 @@ from contracts.kafka_topics import (
     KafkaTopic,
     KafkaTopics,
 )
-from contracts.record_sizes import (
+from sluicemq.contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
     required_record_bytes,
     sized_for,
 )
-from contracts.topic_overrides import RETENTION, SEGMENT_AGE, TopicOverrides
-from kafkaio.admin.topic_admin import TopicState
+from sluicemq.contracts.topic_overrides import RETENTION, SEGMENT_AGE, TopicOverrides
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+from sluicemq.kafka_io.admin.topic_admin import TopicState
 
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""

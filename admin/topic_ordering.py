@@ -3,11 +3,11 @@
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import DEFAULT_RULES, SPARKPLUG, OrderingRules
-from contracts.record_format import newest_format
-from kafkaio.ordering import propose_rules, read_rules
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.ordering import DEFAULT_RULES, SPARKPLUG, OrderingRules
+from sluicemq.contracts.record_format import newest_format
+from sluicemq.kafka_io.ordering import propose_rules, read_rules
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 
 @admin_errors()

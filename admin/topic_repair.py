@@ -9,9 +9,9 @@ from admin.formatting import counted, duration
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import Difference
 from admin.topic_audit import REPLICATION, TopicAudit, is_marker_retention
-from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
-from contracts.topic_overrides import RETENTION
-from kafkaio.admin.topic_admin import Assignments, Broker, TopicAdmin
+from sluicemq.contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
+from sluicemq.contracts.topic_overrides import RETENTION
+from sluicemq.kafka_io.admin.topic_admin import Assignments, Broker, TopicAdmin
 
 _RETENTION = ("retention.ms", "delete.retention.ms", "min.compaction.lag.ms")
 

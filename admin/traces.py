@@ -7,14 +7,14 @@ from typing import Any
 
 from admin.clients.outcomes import recorded
 from admin.errors import KafkaUnavailableError
-from contracts import trace_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.trace_record import TraceSwitch
-from kafkaio import Kafka, KafkaError, KafkaException, TopicPartition
-from kafkaio.batches import follow
-from kafkaio.offsets import Offsets
-from kafkaio.writing import Writer
+from sluicemq.contracts import trace_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.trace_record import TraceSwitch
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import follow
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.writing import Writer
 
 _TIMEOUT_SECONDS = 15.0
 

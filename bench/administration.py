@@ -16,16 +16,16 @@ import httpx
 from admin.api.app import PREFIX
 from admin.cli.administration import LISTENING
 from bench.load.process import LoadError
-from contracts import session_record, subscription_record
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.session_event import DEVICE
-from contracts.session_record import CONNECTED, OFFLINE, SessionRecord
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
-from identity.database import open_database
-from identity.logins import Logins
-from identity.roles import UserRole
-from identity.users import Users
-from kafkaio.clients import new_producer
+from sluicemq.contracts import session_record, subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.session_event import DEVICE
+from sluicemq.contracts.session_record import CONNECTED, OFFLINE, SessionRecord
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
+from sluicemq.identity.database import open_database
+from sluicemq.identity.logins import Logins
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.users import Users
+from sluicemq.kafka_io.clients import new_producer
 
 NODES = 3
 _BEGAN_MS = 1_764_410_000_000

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from bench.administration import sessions
 from bench.load.process import LoadError
-from contracts import (
+from sluicemq.contracts import (
     delayed_record,
     publish_record,
     removal_record,
@@ -18,15 +18,15 @@ from contracts import (
     state_record,
     subscription_record,
 )
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
-from contracts.partitioner import partition_of
-from contracts.publish_record import PublishRecord
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, TopicPartition
-from kafkaio.clients import new_consumer, new_producer
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka_io import Kafka, TopicPartition
+from sluicemq.kafka_io.clients import new_consumer, new_producer
 
 UPDATES = 100
 """Records per device in the session, subscription and retained topics."""

@@ -10,8 +10,8 @@ from bench.certificates import CLIENT, CertificateSet, write_certificates
 from bench.credentials import identity_settings, password_file, password_settings
 from bench.load.visits import password_of, user_of
 from bench.stacks import KafkaAlone
-from identity.credentials import X509Credentials
-from identity.passwords import hash_password
+from sluicemq.identity.credentials import X509Credentials
+from sluicemq.identity.passwords import hash_password
 
 
 @contextmanager

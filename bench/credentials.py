@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from identity.credentials import BasicCredentials, Credentials
-from identity.database import open_database
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.credentials import BasicCredentials, Credentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.stored_credentials import StoredCredentials
 
 _ITERATIONS, _SALT_BYTES = 101, 12  # as in mosquitto_passwd
 

@@ -16,24 +16,24 @@ from typing import Any
 
 import uvloop
 
-from contracts import probe_record, subscription_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.leases import Heartbeat, Join, LeaseExpired
-from contracts.link.port import Log, Result
-from contracts.state_record import EDGE
-from contracts.subscription_record import SubscriptionRecord
 from edge.gateway.link.remote import RemoteLink
 from edge.gateway.monitoring.remote_status import RemoteStatus
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio import OFFSET_BEGINNING, Message, TopicPartition
-from kafkaio.appender import Appender
-from kafkaio.clients import new_consumer
-from kafkaio.records import record_headers
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.counters import Counters
-from telemetry.node.event_loop import Periodic
-from telemetry.node.indicators import Indicators
-from telemetry.node.status_reporter import StatusReporter
+from sluicemq.contracts import probe_record, subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.leases import Heartbeat, Join, LeaseExpired
+from sluicemq.contracts.link.port import Log, Result
+from sluicemq.contracts.state_record import EDGE
+from sluicemq.contracts.subscription_record import SubscriptionRecord
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import OFFSET_BEGINNING, Message, TopicPartition
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.clients import new_consumer
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.node.event_loop import Periodic
+from sluicemq.telemetry.node.indicators import Indicators
+from sluicemq.telemetry.node.status_reporter import StatusReporter
 
 SUBSCRIBED, DELIVERED, EXPIRED = "SUBSCRIBED", "DELIVERED", "EXPIRED"
 _JOINS_PER_SECOND = 25

@@ -16,7 +16,7 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 import sluicemq.spark as mqtt
 from bench.replay_job import timed
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 PEER, SPARKPLUG = "from_json", "Sparkplug B"
 OTHER_CASE, QUOTED = "flat, names in another letter case", "flat, quoted numbers and ON"

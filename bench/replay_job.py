@@ -14,12 +14,12 @@ from pyspark.sql import DataFrame, SparkSession
 
 from bench.jvm import SizeWatch, live_heap_bytes
 from bench.processes import resident_bytes
-from contracts.kafka_topics import KafkaTopics
 from routing.replay.replay import Replay
 from routing.replay.run import ReplayRequest, run_replay
 from routing.routes.kafka import RouteLog
 from routing.sources import register_sources
 from sluicemq.columns.messages import read_messages
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.positions import encode_offsets
 
 INTO = "bench-replayed"

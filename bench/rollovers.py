@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import CLAIMS
-from contracts.subscription_record import encode_key
-from kafkaio import OFFSET_BEGINNING, Kafka, TopicPartition
-from kafkaio.batches import Batch
-from kafkaio.clients import new_producer
-from kafkaio.reader import LogReader
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import CLAIMS
+from sluicemq.contracts.subscription_record import encode_key
+from sluicemq.kafka_io import OFFSET_BEGINNING, Kafka, TopicPartition
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.reader import LogReader
 
 
 class RolloverWatch:

@@ -6,11 +6,11 @@ import time
 from types import TracebackType
 
 from bench.statistics import Sample
-from contracts import probe_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord, encode_headers
-from kafkaio.clients import new_consumer, new_producer
-from kafkaio.offsets import from_end
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.kafka_io.clients import new_consumer, new_producer
+from sluicemq.kafka_io.offsets import from_end
 
 FILTER = "bench/stream/+"
 """The filter that the node must subscribe to."""

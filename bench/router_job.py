@@ -15,13 +15,13 @@ from pathlib import Path
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.clients import new_producer
 from routing.job import join_shapes
 from routing.pipeline import RouteHooks, route
 from routing.records import stream_publishes, write_records
 from routing.routes.datasource import MqttRoutes
 from routing.supervision.survey import survey_table
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.clients import new_producer
 
 NODES = ("bench-a", "bench-b")
 """Each message goes to both."""

@@ -7,11 +7,11 @@ import functools
 from collections.abc import Iterable, Iterator
 
 from admin.kafka_topics import topic_administration
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
-from kafkaio import KafkaError, Message
-from kafkaio.clients import new_producer
-from kafkaio.producing import produce_blocking
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.producing import produce_blocking
 
 PARTITIONS = 2
 """Partitions of `tbmq.client.subscriptions`; the default, which the embedded stack uses."""

@@ -17,10 +17,10 @@ from admin.stack.kafka import SECONDS_TO_START, STARTED, broker_command, storage
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from bench.certificates import write_certificates
-from kafkaio import KafkaConnection, KafkaException
-from kafkaio.admin.acls import required_acls
-from kafkaio.admin.python_admin import new_python_admin
-from kafkaio.clients import new_admin
+from sluicemq.kafka_io import KafkaConnection, KafkaException
+from sluicemq.kafka_io.admin.acls import required_acls
+from sluicemq.kafka_io.admin.python_admin import new_python_admin
+from sluicemq.kafka_io.clients import new_admin
 
 BROKERS = (1, 2, 3)
 ADMIN, USER = "admin", "sluicemq"

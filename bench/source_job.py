@@ -10,7 +10,7 @@ from pathlib import Path
 
 import sluicemq.spark as mqtt
 from bench.replay_job import timed
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 PLAIN, PLAIN_WITH_HEADERS = "plain Kafka read", "plain Kafka read with headers"
 BASIC, LEVELS, ALL = "topic, payload and time", "a + filter with a named level", "all columns"

@@ -20,9 +20,9 @@ from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from bench.relay import KafkaRelay
 from bench.routes import NODE, create_node, mixed_filters, write_routes
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import KafkaConnection
-from kafkaio.topics import partition_count
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.topics import partition_count
 
 PARTITIONS = 4
 """Partitions of `tbmq.msg.all`, as in the embedded stack."""

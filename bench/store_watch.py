@@ -5,9 +5,9 @@ from typing import Any
 
 import redis
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.offsets import Offsets
-from stores import open_store
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.stores import open_store
 
 _POLL_SECONDS = 0.2
 

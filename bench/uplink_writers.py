@@ -4,12 +4,12 @@ import struct
 import time
 from collections.abc import Sequence
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.envelope import PUBLISH, Envelope, wrap
-from contracts.link.leases import Join
-from contracts.publish_record import PublishRecord, encode_headers
-from kafkaio import OFFSET_BEGINNING, TopicPartition
-from kafkaio.clients import new_consumer, new_producer
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.envelope import PUBLISH, Envelope, wrap
+from sluicemq.contracts.link.leases import Join
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.kafka_io import OFFSET_BEGINNING, TopicPartition
+from sluicemq.kafka_io.clients import new_consumer, new_producer
 
 _INCARNATION = "synthetic"
 _LEASE_MS = 3_600_000  # longer than a run, so no edge needs heartbeats

@@ -1,6 +1,6 @@
 """What a starting coordinator accepts before it knows how much of a quota is used."""
 
-from contracts.quotas import fits
+from sluicemq.contracts.quotas import fits
 
 _SHARE = (
     100  # a hundredth: ordinary traffic does not wait for the load, and a flood gains little by a restart

@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from kafkaio import KafkaException
-from sluicemq.kafka.errors import KafkaNotReadyError
-from stores.errors import StoreUnavailableError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 

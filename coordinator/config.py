@@ -1,10 +1,10 @@
-"""A coordinator's validated settings. `configuration.sections` declares them."""
+"""A coordinator's validated settings. `sluicemq.configuration.sections` declares them."""
 
 from functools import cached_property
 from typing import Self
 
-from configuration.node import NodeSettings
-from kafkaio import KafkaConnection
+from sluicemq.configuration.node import NodeSettings
+from sluicemq.kafka_io import KafkaConnection
 
 
 class CoordinatorConfig(NodeSettings):

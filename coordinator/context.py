@@ -6,25 +6,25 @@ from collections.abc import Callable, Mapping
 from copy import deepcopy
 from functools import partial
 
-from contracts.kafka_topics import parse_topic_properties
-from contracts.link.port import Log
-from contracts.ordering import TopicPartitioner
-from contracts.record_sizes import RECORD_LIMIT, packet_limit
 from coordinator.config import CoordinatorConfig
 from coordinator.logs import Logs
 from coordinator.services import Services
-from kafkaio.appender import Appender
-from kafkaio.destinations import Destinations
-from kafkaio.format_watch import FormatWatch
-from kafkaio.recipient_lists import RecipientLists
-from kafkaio.settings_log import SettingsLog
-from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
-from kafkaio.topic_cache import TopicCache, TopicMetadata
-from kafkaio.topics import topic_setting
+from sluicemq.contracts.kafka_topics import parse_topic_properties
+from sluicemq.contracts.link.port import Log
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.record_sizes import RECORD_LIMIT, packet_limit
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
-from sluicemq.kafka.errors import PartitionsChangedError
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.counters import Counters
+from sluicemq.kafka_config.errors import PartitionsChangedError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.destinations import Destinations
+from sluicemq.kafka_io.format_watch import FormatWatch
+from sluicemq.kafka_io.recipient_lists import RecipientLists
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.shared_reader import STATE_SETTINGS, SharedReader
+from sluicemq.kafka_io.topic_cache import TopicCache, TopicMetadata
+from sluicemq.kafka_io.topics import topic_setting
+from sluicemq.telemetry.counters import Counters
 
 
 class CoordinatorContext:

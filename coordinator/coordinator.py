@@ -5,8 +5,6 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 
-from contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, LeaseRenewed
-from contracts.wall_clock import epoch_ms
 from coordinator.config import CoordinatorConfig
 from coordinator.context import CoordinatorContext
 from coordinator.delayed.service import DelayedService
@@ -22,9 +20,11 @@ from coordinator.sessions.service import SessionsService
 from coordinator.settings_check import SettingsCheck
 from coordinator.shares.applications.service import ApplicationShares
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.clock_watch import ClockWatch
-from telemetry.announcements import announce
-from telemetry.background import watched
+from sluicemq.contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, LeaseRenewed
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.clock_watch import ClockWatch
+from sluicemq.telemetry.announcements import announce
+from sluicemq.telemetry.background import watched
 
 _HEAD_START = 10.0  # the most seconds that background loads wait for sessions and shares
 

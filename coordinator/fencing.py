@@ -1,6 +1,6 @@
 """The transactional id of a node: its gateway writes under it, and session owners fence it (ADR 10)."""
 
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 
 def node_transactional_id(topics: KafkaTopics, node: str) -> str:

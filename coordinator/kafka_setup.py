@@ -3,21 +3,21 @@
 import logging
 from contextlib import suppress
 
-from contracts.consumer_groups import (
+from coordinator.config import CoordinatorConfig
+from sluicemq.contracts.consumer_groups import (
     forwarders_group,
     intake_group,
     schedulers_group,
     sessions_group,
     shares_group,
 )
-from contracts.kafka_topics import UNCLEAN_ELECTION, KafkaTopics
-from coordinator.config import CoordinatorConfig
-from kafkaio import Kafka, KafkaException
-from kafkaio.metadata import Metadata
-from kafkaio.preflight import check_access
-from kafkaio.record_limits import check_packet_limit
-from kafkaio.role_topics import create_coordinator_topics
-from kafkaio.topics import (
+from sluicemq.contracts.kafka_topics import UNCLEAN_ELECTION, KafkaTopics
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.metadata import Metadata
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.record_limits import check_packet_limit
+from sluicemq.kafka_io.role_topics import create_coordinator_topics
+from sluicemq.kafka_io.topics import (
     check_cleanup_policies,
     create_topics,
     partition_counts,

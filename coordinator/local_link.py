@@ -5,16 +5,16 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, override
 
-from contracts.link.messages import Event, Query, Request
-from contracts.link.port import Done, InboundMessage, Link, Log
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.node_transactions import Record
 from coordinator.publishing.service import PublishingService
 from coordinator.services import Peer
+from sluicemq.contracts.link.messages import Event, Query, Request
+from sluicemq.contracts.link.port import Done, InboundMessage, Link, Log
 
 
 class LocalLink(Link):
-    """Implements `contracts.link.port.Link`."""
+    """Implements `sluicemq.contracts.link.port.Link`."""
 
     is_remote = False
 

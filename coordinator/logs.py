@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
-from contracts import subscription_record
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.link.port import BEST_EFFORT, Done, Log, Result, call_each
-from contracts.ordering import BY_RECORD_KEY
-from kafkaio import KafkaError, KafkaException, Message
-from kafkaio.appender import Appender
-from kafkaio.recipient_lists import NO_LISTS, Acknowledgement, RecipientLists
-from kafkaio.records import position_of
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.link.port import BEST_EFFORT, Done, Log, Result, call_each
+from sluicemq.contracts.ordering import BY_RECORD_KEY
+from sluicemq.kafka_io import KafkaError, KafkaException, Message
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.recipient_lists import NO_LISTS, Acknowledgement, RecipientLists
+from sluicemq.kafka_io.records import position_of
 
 logger = logging.getLogger(__name__)
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from functools import lru_cache
 
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 
 
 @lru_cache(maxsize=4_096)

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from contracts.link import messages
-from contracts.link.messages import Event, Query, Request
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.messages import Event, Query, Request
 from sluicemq.formats.errors import RecordError
 
 Answer = Callable[[Event], None]

@@ -4,17 +4,17 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import closing
 
-from configuration.cluster_settings import CLIENT_TYPES, parse_client_type
-from configuration.errors import ConfigurationError
-from contracts.cluster_settings import RecordedSetting
-from contracts.link.leases import CheckSettings, SettingsChecked
 from coordinator.context import CoordinatorContext
 from coordinator.services import Answer, Peer
-from kafkaio.agreement import Agreement
-from kafkaio.retried_batches import RetriedBatches
-from sluicemq.kafka.errors import KafkaIOError, SettingsConflictError
-from stores import open_store
-from stores.store_id import IdentifiedStore
+from sluicemq.configuration.cluster_settings import CLIENT_TYPES, parse_client_type
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.contracts.cluster_settings import RecordedSetting
+from sluicemq.contracts.link.leases import CheckSettings, SettingsChecked
+from sluicemq.kafka_config.errors import KafkaIOError, SettingsConflictError
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.retried_batches import RetriedBatches
+from sluicemq.stores import open_store
+from sluicemq.stores.store_id import IdentifiedStore
 
 _Request = tuple[Peer, CheckSettings, Answer]
 

@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, cast
 
-from contracts.admin_error import AdminError
 from edge.client_transport import ClientProtocol
 from edge.mqtt.client import ClientConnection, ClientLimits
 from edge.mqtt.errors import LocalProtocolError
@@ -22,6 +21,7 @@ from edge.mqtt.inflight import Session
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import ConnAck, Connect, Publish, Subscription
 from edge.mqtt.properties import NO_PROPERTIES, Properties
+from sluicemq.contracts.admin_error import AdminError
 
 OnMessage = Callable[[Publish], None]
 

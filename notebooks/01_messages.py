@@ -20,8 +20,14 @@
 # %%
 import pandas as pd
 
-from contracts.publish_record import MessageProperties, PublishRecord, RouteHit, decode, encode_headers
-from contracts.routed_record import decode_id, encode_id
+from sluicemq.contracts.publish_record import (
+    MessageProperties,
+    PublishRecord,
+    RouteHit,
+    decode,
+    encode_headers,
+)
+from sluicemq.contracts.routed_record import decode_id, encode_id
 from sluicemq.formats.errors import RecordError
 
 # %% [markdown]

@@ -31,10 +31,10 @@ import matplotlib.pyplot as plt
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
-from contracts.kafka_topics import KafkaTopics
-from contracts.routed_record import decode_route
-from kafkaio import KafkaConnection
-from sluicemq.kafka.spark import spark_options
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.kafka_config.spark import spark_options
+from sluicemq.kafka_io import KafkaConnection
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
 connections = AsyncExitStack()  # keeps the MQTT clients open across cells

@@ -1,8 +1,8 @@
 """What the router needs from Kafka before it can start a query."""
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
-from kafkaio.preflight import check_access
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.preflight import check_access
 
 
 def check_router_access(kafka: Kafka, topics: KafkaTopics) -> None:

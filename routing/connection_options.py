@@ -7,10 +7,10 @@ host and pickles it, with the loaded connection, to the executors, which therefo
 import difflib
 from collections.abc import Collection, Mapping
 
-from kafkaio import Kafka, KafkaConnection
-from kafkaio.preflight import check_access
-from sluicemq.kafka.connection import resolve
-from sluicemq.kafka.errors import KafkaConfigError
+from sluicemq.kafka_config.connection import resolve
+from sluicemq.kafka_config.errors import KafkaConfigError
+from sluicemq.kafka_io import Kafka, KafkaConnection
+from sluicemq.kafka_io.preflight import check_access
 
 _SHARED = ("kafka", "kafka_config", "topic_prefix", "check_access")
 _SPARKS_OWN = ("checkpointlocation", "queryname")

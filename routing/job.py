@@ -20,12 +20,6 @@ from pyspark import SparkFiles
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from configuration.arguments import parse_configured
-from contracts.kafka_topics import KafkaTopics, validate_node
-from contracts.sizing import routes_in_broadcast
-from kafkaio import Kafka
-from kafkaio.arguments import add_kafka_options, parsed_kafka
-from kafkaio.format_watch import FormatWatch
 from routing.access import check_router_access
 from routing.connection_options import connection_options
 from routing.errors import HooksError, RoutingError
@@ -56,15 +50,21 @@ from routing.supervision.survey import read_table
 from routing.transforms.drops import Keep, reported_to, uncounted
 from routing.transforms.old_markers import drop_old_markers
 from routing.transforms.routed import ReroutedRange
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.kafka_topics import KafkaTopics, validate_node
+from sluicemq.contracts.sizing import routes_in_broadcast
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import Shape
-from sluicemq.kafka.errors import KafkaIOError
-from telemetry.background import exiting_on_failure
-from telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
-from telemetry.logs import configure_logs
-from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
-from telemetry.spark_job import JVM_GONE, REPORT_FATAL_ERRORS, log_spark_errors
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
+from sluicemq.kafka_io.format_watch import FormatWatch
+from sluicemq.telemetry.background import exiting_on_failure
+from sluicemq.telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
+from sluicemq.telemetry.logs import configure_logs
+from sluicemq.telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
+from sluicemq.telemetry.spark_job import JVM_GONE, REPORT_FATAL_ERRORS, log_spark_errors
 
 STARTED = "ROUTER STARTED"
 """Printed once on standard output, when the router routes or is ready to take over."""

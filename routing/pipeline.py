@@ -11,8 +11,6 @@ from typing import Protocol
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.drop_record import MISSING_TOPIC, OVERSIZE
-from contracts.kafka_topics import KafkaTopics
 from routing.columns.caching import built_once
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from routing.transforms.candidates import explode_candidates, route_key
@@ -20,6 +18,8 @@ from routing.transforms.drops import Keep, uncounted
 from routing.transforms.publishes import has_room, read_publishes
 from routing.transforms.routed import ReroutedRange, address_records
 from routing.transforms.targets import join_routes
+from sluicemq.contracts.drop_record import MISSING_TOPIC, OVERSIZE
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
@@ -63,7 +63,7 @@ def route(
 
     Args:
         publishes: Records of `tbmq.msg.all` with headers, as Spark's Kafka source gives them.
-        routes: The route table (contracts.route_table), as the `mqtt_routes` data source gives it.
+        routes: The route table (sluicemq.contracts.route_table), as the `mqtt_routes` data source gives it.
         shapes: The shapes of filters to look for. Routes of other shapes work only in-band.
         topics: The names of the Kafka topics.
         generation: The router's generation, for answers to probes.

@@ -5,14 +5,14 @@ from collections.abc import Mapping
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
-from kafkaio.shared_clients import shared_clients
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
-from sluicemq.kafka.source import stream_options
-from sluicemq.kafka.spark import spark_options
-from sluicemq.kafka.spark_timeouts import failover_options
-from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, round_trip
+from sluicemq.kafka_config.source import stream_options
+from sluicemq.kafka_config.spark import spark_options
+from sluicemq.kafka_config.spark_timeouts import failover_options
+from sluicemq.kafka_config.timeouts import CONNECT_ROUND_TRIPS, round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.shared_clients import shared_clients
 
 BLOCK_SECONDS = 10.0
 """How long one record for a missing Kafka topic may hold up a whole partition (I11), on a quick Kafka."""

@@ -10,14 +10,14 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from contracts.kafka_topics import KafkaTopic
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.preflight import denied_topics
-from kafkaio.ranges import RangeReader
-from kafkaio.topics import TopicRejectedError, create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopic
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.preflight import denied_topics
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.topics import TopicRejectedError, create_topics
 
 _POLL = 1.0  # seconds
 _PREPARE = 5.0  # seconds for each request; the query's start waits for them

@@ -6,16 +6,16 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.drop_record import OVERSIZE
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import FRAMING_BYTES
-from kafkaio import Kafka
-from kafkaio.record_limits import record_limits
 from routing.errors import RouteTableError
 from routing.transforms.drops import Keep, uncounted
 from sluicemq.columns.headers import header_bytes
+from sluicemq.contracts.drop_record import OVERSIZE
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_sizes import FRAMING_BYTES
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.record_limits import record_limits
 
 
 @dataclass(frozen=True)

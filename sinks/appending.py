@@ -14,7 +14,7 @@ import pyarrow as pa  # type: ignore[import-untyped]
 
 from sinks.outcomes import Counters, Outcome, WriteFailure, encode_outcome
 from sinks.partition_rows import is_behind, runs
-from stores import StalePositionError, StoreUnavailableError
+from sluicemq.stores import StalePositionError, StoreUnavailableError
 
 
 class RowStore(Protocol):

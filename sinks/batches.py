@@ -17,7 +17,7 @@ from sinks.errors import BatchFailedError, PositionLostError, SinkError, SinkSto
 from sinks.outcomes import OUTCOME_SCHEMA, Outcome, WriteFailure, decode_outcome
 from sinks.progress import Progress
 from sinks.retries import PAUSE_SECONDS, retry_until_available
-from telemetry.spark_job import with_remedy
+from sluicemq.telemetry.spark_job import with_remedy
 
 Work = Callable[[Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
 """A `mapInArrow` function: takes a task's rows and yields one outcome per Kafka partition."""

@@ -2,12 +2,12 @@
 
 import argparse
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.arguments import add_kafka_options
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.patterns import TopicPattern
-from telemetry.settings import add_telemetry_options
+from sluicemq.kafka_io.arguments import add_kafka_options
+from sluicemq.telemetry.settings import add_telemetry_options
 
 AVAILABLE_NOW = "available-now"
 """The trigger that processes the available records, then exits."""

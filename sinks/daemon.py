@@ -16,7 +16,7 @@ from sinks.without_pandas import hide_pandas
 if __name__ == "__main__":
     hide_pandas()
     os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")  # Arrow's own allocator keeps what it frees
-    for module in ("pyspark.worker", "sinks.persisted.folding", "stores.redis"):
+    for module in ("pyspark.worker", "sinks.persisted.folding", "sluicemq.stores.redis"):
         importlib.import_module(module)
     # A worker collects garbage after each task, which would visit, and so copy, every object loaded here.
     gc.freeze()

@@ -12,11 +12,6 @@ from functools import partial
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from configuration.arguments import parse_configured
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import SESSION_SINK
-from kafkaio import Kafka
-from kafkaio.arguments import parsed_kafka
 from sinks.command_line import AVAILABLE_NOW, check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
@@ -26,8 +21,13 @@ from sinks.persisted.store import StoreSettings
 from sinks.running import PYTHON_WORKERS, STARTED, Sink, Source, run_sink, start_triggered
 from sinks.store_agreement import StoreAgreement
 from sinks.supervision import Supervisor
-from stores import DEFAULT_LIMITS, Limits
-from telemetry.settings import TelemetrySettings, parsed_telemetry
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import SESSION_SINK
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.arguments import parsed_kafka
+from sluicemq.stores import DEFAULT_LIMITS, Limits
+from sluicemq.telemetry.settings import TelemetrySettings, parsed_telemetry
 
 __all__ = ["STARTED", "Settings", "main", "parse_arguments", "persisted_sink", "start_query"]
 

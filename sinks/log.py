@@ -5,11 +5,11 @@ from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession
 
-from kafkaio import Kafka, KafkaError, KafkaException
-from kafkaio.offsets import Offsets
 from sinks.errors import LogUnavailableError, StoreAheadError
-from sluicemq.kafka.spark import spark_options
-from sluicemq.kafka.spark_timeouts import reading_options
+from sluicemq.kafka_config.spark import spark_options
+from sluicemq.kafka_config.spark_timeouts import reading_options
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
 
 OFFSETS_PER_BATCH = 400_000
 """Maximum batch size, so that a backlog drains in steps. Large, since messages acknowledged within a batch are never

@@ -4,9 +4,9 @@ import logging
 import time
 from collections.abc import Callable
 
-from kafkaio import Kafka
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 
 TOLERANCE_SECONDS = 600
 """How far the clock may be ahead of the newest record. Without clients, a running cluster still writes probes, markers

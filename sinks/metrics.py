@@ -10,11 +10,11 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
 
-from kafkaio import KafkaException
-from kafkaio.log_lag import LogLag
 from sinks.supervision import Supervisor
-from stores import StoreUnavailableError
-from telemetry.health import Failure
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.log_lag import LogLag
+from sluicemq.stores import StoreUnavailableError
+from sluicemq.telemetry.health import Failure
 
 PREFIX = "sluicemq_sink_"
 BEHIND_SECONDS = 60.0

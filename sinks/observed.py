@@ -8,12 +8,12 @@ from typing import Any
 
 from sinks.metrics import BEHIND_SECONDS, PREFIX, QueryCheck, SinkCollector, StoreCheck, last_progress
 from sinks.supervision import Supervisor
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.addresses import Address
-from telemetry.health import FRESH_SECONDS, CachedCheck, Check
-from telemetry.last_batch import LastBatchCollector
-from telemetry.registry import process_registry
-from telemetry.server import serving
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.telemetry.addresses import Address
+from sluicemq.telemetry.health import FRESH_SECONDS, CachedCheck, Check
+from sluicemq.telemetry.last_batch import LastBatchCollector
+from sluicemq.telemetry.registry import process_registry
+from sluicemq.telemetry.server import serving
 
 _CHECK_ROUND_TRIPS = 20  # a sink that is behind also reads a record of each partition
 

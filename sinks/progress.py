@@ -5,10 +5,10 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from kafkaio.failure_history import FailureHistory
 from sinks.outcomes import Counters
-from telemetry.drop_ranking import DropRanking
-from telemetry.health import Failure
+from sluicemq.kafka_io.failure_history import FailureHistory
+from sluicemq.telemetry.drop_ranking import DropRanking
+from sluicemq.telemetry.health import Failure
 
 LOG_INTERVAL_SECONDS = 10.0
 """Minimum interval between summaries; an idle sink logs none."""

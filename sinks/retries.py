@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 
 from sinks.errors import SinkStoppedError
-from stores import StoreUnavailableError
+from sluicemq.stores import StoreUnavailableError
 
 PAUSE_SECONDS = 0.5
 """Delay between attempts."""

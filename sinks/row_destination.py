@@ -14,10 +14,6 @@ from typing import override
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from configuration.arguments import parse_configured
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
-from kafkaio.arguments import parsed_kafka
 from sinks.appending import AppendTask, RowFormat, append_partitions
 from sinks.batches import BatchWriter, Work, run_in_driver, run_on_workers
 from sinks.command_line import AVAILABLE_NOW, add_topic_filter, check_positive, named_topics, sink_parser
@@ -26,7 +22,11 @@ from sinks.log import OFFSETS_PER_BATCH, stream_log
 from sinks.progress import Progress
 from sinks.running import PYTHON_WORKERS, Sink, Source, run_sink, start_triggered
 from sinks.supervision import Supervisor
-from telemetry.settings import TelemetrySettings, parsed_telemetry
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.arguments import parsed_kafka
+from sluicemq.telemetry.settings import TelemetrySettings, parsed_telemetry
 
 _DAY_SECONDS = 86_400
 _OFFSETS_IN_DRIVER = 10_000  # per batch; about 20 MB of gateway reports

@@ -16,23 +16,23 @@ from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
-from kafkaio.preflight import check_access
 from sinks.batches import last_cause
 from sinks.command_line import AVAILABLE_NOW
 from sinks.errors import SinkError
 from sinks.observed import Watched, observed
 from sinks.status_reporter import StatusReporter
 from sinks.supervision import Supervisor
-from sluicemq.kafka.errors import KafkaIOError
-from stores import StoreUrlError
-from telemetry.background import exiting_on_failure
-from telemetry.health import CachedCheck, Failure
-from telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
-from telemetry.logs import configure_logs
-from telemetry.settings import TelemetrySettings
-from telemetry.spark_job import (
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.stores import StoreUrlError
+from sluicemq.telemetry.background import exiting_on_failure
+from sluicemq.telemetry.health import CachedCheck, Failure
+from sluicemq.telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
+from sluicemq.telemetry.logs import configure_logs
+from sluicemq.telemetry.settings import TelemetrySettings
+from sluicemq.telemetry.spark_job import (
     JVM_GONE,
     NO_CONNECTOR,
     REPORT_FATAL_ERRORS,

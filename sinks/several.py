@@ -8,8 +8,6 @@ the others continue; the process exits when all have failed. Each sink's own job
 import sys
 from collections.abc import Sequence
 
-from configuration.arguments import parse_configured
-from kafkaio.arguments import parsed_kafka
 from sinks import job as persisted
 from sinks.archive import job as archive
 from sinks.command_line import AVAILABLE_NOW, add_archive_limits, add_topic_filter, named_topics, sink_parser
@@ -17,8 +15,10 @@ from sinks.historical import job as historical
 from sinks.messages import job as messages
 from sinks.running import RETRY_SECONDS, Sink, run_sinks
 from sinks.without_pandas import hide_pandas
+from sluicemq.configuration.arguments import parse_configured
 from sluicemq.formats.archive import ArchiveFormat
-from telemetry.settings import TelemetrySettings, parsed_telemetry
+from sluicemq.kafka_io.arguments import parsed_kafka
+from sluicemq.telemetry.settings import TelemetrySettings, parsed_telemetry
 
 _URLS = {
     "store": (persisted.URL_VARIABLE, "session store URL"),

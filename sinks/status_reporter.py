@@ -8,19 +8,19 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
 
-from contracts import state_record
-from contracts.record_format import NEWEST_FORMAT
-from contracts.state_record import POSITION_CHECK, FailingCheck, SinkState
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka
-from kafkaio.clients import new_best_effort_producer
-from kafkaio.failure_history import FailureHistory, Report
-from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
 from sinks.observed import Watched
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.growth import Growth
-from telemetry.health import Health
-from telemetry.version import installed_version
+from sluicemq.contracts import state_record
+from sluicemq.contracts.record_format import NEWEST_FORMAT
+from sluicemq.contracts.state_record import POSITION_CHECK, FailingCheck, SinkState
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.clients import new_best_effort_producer
+from sluicemq.kafka_io.failure_history import FailureHistory, Report
+from sluicemq.kafka_io.state_reporter import INTERVAL_SECONDS, StateReporter
+from sluicemq.telemetry.growth import Growth
+from sluicemq.telemetry.health import Health
+from sluicemq.telemetry.version import installed_version
 
 GRACE_MS = 15_000
 """How long a check may fail unreported: longer than a leader election. A failed batch is reported at once."""

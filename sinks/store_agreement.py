@@ -2,16 +2,16 @@
 
 import logging
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import SESSION_SINK
-from kafkaio import Kafka, KafkaException
-from kafkaio.agreement import Agreement
-from kafkaio.offsets import Offsets
-from kafkaio.settings_log import SettingsLog
 from sinks.errors import LogUnavailableError, SinkFailedError
 from sinks.persisted.store import StoreSettings
-from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError, SettingsConflictError
-from stores.store_id import IdentifiedStore
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import SESSION_SINK
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError, SettingsConflictError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.stores.store_id import IdentifiedStore
 
 _log = logging.getLogger(__name__)
 

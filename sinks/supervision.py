@@ -24,9 +24,6 @@ from py4j.protocol import Py4JError, Py4JJavaError  # type: ignore[import-untype
 from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
-from kafkaio import Kafka, KafkaException
-from kafkaio.gaps import report_gap
-from kafkaio.offsets import Offsets
 from sinks.batches import last_cause
 from sinks.destination import Destination, Writer
 from sinks.errors import (
@@ -40,8 +37,11 @@ from sinks.log import check_ends, log_ends, overtaken
 from sinks.log_time import confirmed_time
 from sinks.progress import Progress
 from sinks.retries import retry_until_available
-from sluicemq.kafka.timeouts import Backoff
-from stores import StoreUnavailableError
+from sluicemq.kafka_config.timeouts import Backoff
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.gaps import report_gap
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.stores import StoreUnavailableError
 
 MAX_FAILURES = 5
 """Consecutive failures tolerated before the sink fails. Waiting for Kafka or the store does not count."""

@@ -8,16 +8,10 @@ from pathlib import Path
 
 PACKAGES = (
     "admin",
-    "configuration",
-    "contracts",
     "coordinator",
     "edge",
-    "identity",
-    "kafkaio",
     "routing",
     "sinks",
-    "stores",
-    "telemetry",
 )
 
 _ROOT = Path(__file__).resolve().parents[1]

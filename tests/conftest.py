@@ -13,16 +13,16 @@ from hypothesis import HealthCheck, settings
 
 from admin.stack.embedded import Stack, StackOptions
 from admin.stack.kafka import running_kafka
-from identity.database import open_database
-from kafkaio import shared_clients
-from kafkaio.clients import new_admin
+from sluicemq.identity.database import open_database
+from sluicemq.kafka_io import shared_clients
+from sluicemq.kafka_io.clients import new_admin
 from tests import jvm_names
 from tests.conformance.collection import ALL_TESTS
 from tests.cpu_times import CpuTimes
-from tests.kafkaio.mock_cluster import MockCluster
 from tests.roles import edge_count, placements_of
 from tests.seeds import FULL_EXAMPLES
 from tests.sharing import GroupScheduling, changes_named_group, in_start_order
+from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 from tests.stacks import disposable_stack
 from tests.suites import HOSTS, QUICK, SUITES, has_no_quick_test, suite_of
 from tests.venues import VENUE_MARKS, runs_here

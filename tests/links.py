@@ -4,9 +4,9 @@ import asyncio
 from collections import defaultdict
 from typing import Any, NamedTuple
 
-from contracts.link import messages
-from contracts.link.port import Log
 from coordinator.services import Peer, Services
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.port import Log
 
 
 class Appended(NamedTuple):

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
-from contracts.kafka_topics import KafkaTopic
+from sluicemq.contracts.kafka_topics import KafkaTopic
 
 TIMEOUT = 120.0
 """Seconds for Kafka, on a machine that is busy with other tests."""

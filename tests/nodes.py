@@ -12,12 +12,12 @@ import pytest_asyncio
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
 from coordinator.config import CoordinatorConfig
 from coordinator.coordinator import Coordinator
 from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.topics import create_topics
 from tests.new_topics import await_leaders
 
 

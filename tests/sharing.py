@@ -20,11 +20,11 @@ SEQUENCES = (
         "tests/slow_kafka/",
         "tests/cluster/",
     ),
-    ("tests/library/test_platforms.py", "tests/ageing/"),
+    ("tests/sluicemq/spark/test_platforms.py", "tests/ageing/"),
     # A worker's Spark sessions share one JVM, which warms up once.
-    ("tests/test_smoke.py", "tests/library/", "tests/sinks/", "tests/routing/"),
-    ("tests/stores/",),
-    ("tests/identity/",),
+    ("tests/test_smoke.py", "tests/sluicemq/spark/", "tests/sinks/", "tests/routing/"),
+    ("tests/sluicemq/stores/",),
+    ("tests/sluicemq/identity/",),
     ("tests/admin/api/",),
 )
 """Groups by path prefix; the longest match counts. One worker runs each row, and the rows start in this order."""

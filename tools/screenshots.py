@@ -23,11 +23,11 @@ from admin.stack.gateway import MqttAddress
 from admin.stack.supervisor import Part
 from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from identity.users import Users
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.users import Users
 from tools.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_ready
 
 PAGES = {

@@ -1,4 +1,4 @@
-"""Gives the changes that a request makes (`identity.changes`) their user, address and route."""
+"""Gives the changes that a request makes (`sluicemq.identity.changes`) their user, address and route."""
 
 import logging
 from collections.abc import AsyncIterator, Mapping
@@ -7,9 +7,9 @@ from fastapi import Request
 
 from admin.api.attempts import address_of
 from admin.api.services import Services
-from identity.audit import API, CONSOLE
-from identity.changes import recording
-from identity.errors import DatabaseUnavailableError
+from sluicemq.identity.audit import API, CONSOLE
+from sluicemq.identity.changes import recording
+from sluicemq.identity.errors import DatabaseUnavailableError
 
 log = logging.getLogger(__name__)
 

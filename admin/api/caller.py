@@ -16,12 +16,12 @@ from starlette.requests import HTTPConnection
 from admin.api.problems import ProblemError
 from admin.api.services import Services
 from admin.clients.administered import AdministeredClients
-from identity.errors import InvalidError
-from identity.logins import Login
-from identity.providers.remote_keys import KeysUnavailableError
-from identity.roles import UserRole
-from identity.single_sign_on import NoRoleError, SingleSignOn
-from telemetry.log_throttle import LogThrottle
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.logins import Login
+from sluicemq.identity.providers.remote_keys import KeysUnavailableError
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.single_sign_on import NoRoleError, SingleSignOn
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 

@@ -9,13 +9,13 @@ from admin.api.explanations import explain
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.cluster.drops import describe_drop
 from admin.formatting import mqtt_version
-from contracts.client_activity import ClientActivity, Refusal, Traffic
-from contracts.client_drops import ClientDrops
-from contracts.login import RefusedLogin
-from contracts.session_event import NEVER, Subscription
-from contracts.session_record import CONNECTED, SessionRecord, StoredWill
-from contracts.subscription_record import SubscriptionRecord
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.client_activity import ClientActivity, Refusal, Traffic
+from sluicemq.contracts.client_drops import ClientDrops
+from sluicemq.contracts.login import RefusedLogin
+from sluicemq.contracts.session_event import NEVER, Subscription
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord, StoredWill
+from sluicemq.contracts.subscription_record import SubscriptionRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import RETAIN, first
 
 

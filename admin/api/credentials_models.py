@@ -5,19 +5,19 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, SecretStr, StrictBool, StrictInt
 
-from identity.answers import ClientType, Rules
-from identity.credentials import (
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.credentials import (
     BasicCredentials,
     Credentials,
     ScramCredentials,
     X509Credentials,
     public_fields,
 )
-from identity.limits import Limits
-from identity.mount_points import typed_mount_point
-from identity.mounted_rules import RulesOnMove
-from identity.passwords import hash_password, scram_verifiers
-from identity.rules import syntax_warnings
+from sluicemq.identity.limits import Limits
+from sluicemq.identity.mount_points import typed_mount_point
+from sluicemq.identity.mounted_rules import RulesOnMove
+from sluicemq.identity.passwords import hash_password, scram_verifiers
+from sluicemq.identity.rules import syntax_warnings
 
 
 class RulesModel(BaseModel):

@@ -7,8 +7,8 @@ from fastapi import Depends
 from admin.api.caller import AppServices
 from admin.cluster.cluster import ObservedCluster
 from admin.errors import NotConfiguredError
-from stores.historical import StatisticsStore
-from stores.messages import MessageStore
+from sluicemq.stores.historical import StatisticsStore
+from sluicemq.stores.messages import MessageStore
 
 
 def cluster(services: AppServices) -> ObservedCluster:

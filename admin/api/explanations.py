@@ -3,8 +3,8 @@
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.diagnosis.logins import login_notes
 from admin.formatting import ago, counted, duration, timestamp
-from contracts.session_event import NEVER
-from contracts.session_record import CONNECTED, LINGERING, SessionRecord, StoredWill
+from sluicemq.contracts.session_event import NEVER
+from sluicemq.contracts.session_record import CONNECTED, LINGERING, SessionRecord, StoredWill
 
 
 def explain(

@@ -8,8 +8,8 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, StringConstr
 
 from admin.clients.errors import RejectedError
 from admin.clients.retained import RetainedMessage
-from contracts.publish_record import MessageProperties, PublishRecord
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import validate_topic
 

@@ -15,10 +15,10 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from admin.cluster.integrations import running_workers
 from admin.cluster.states import ALIVE, STOPPED, StateView
-from contracts.state_record import EDGE
-from identity.database import Database
-from telemetry.health import Failure
-from telemetry.registry import process_registry
+from sluicemq.contracts.state_record import EDGE
+from sluicemq.identity.database import Database
+from sluicemq.telemetry.health import Failure
+from sluicemq.telemetry.registry import process_registry
 
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"})
 _OTHER = "other"

@@ -6,8 +6,8 @@ from typing import Annotated
 from fastapi import Depends, Query
 from pydantic import BaseModel
 
-from identity.mount_points import typed_mount_point
 from sluicemq.formats.mount_points import MountPoint
+from sluicemq.identity.mount_points import typed_mount_point
 
 Search = Annotated[str, Query(description="Case-insensitive substring to search for.", max_length=1000)]
 SearchOrPattern = Annotated[

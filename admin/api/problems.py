@@ -18,8 +18,8 @@ from admin.clients.errors import (
     RejectedError,
 )
 from admin.errors import AdminError, KafkaUnavailableError, NotConfiguredError
-from configuration.json_syntax import describe_json_error
-from identity.errors import (
+from sluicemq.configuration.json_syntax import describe_json_error
+from sluicemq.identity.errors import (
     ChangedMeanwhileError,
     DatabaseUnavailableError,
     EntryExistsError,
@@ -28,7 +28,7 @@ from identity.errors import (
     InvalidError,
     LastAdministratorError,
 )
-from stores import StoreError
+from sluicemq.stores import StoreError
 
 MEDIA_TYPE = "application/problem+json"
 _RETRY_SECONDS = "5"

@@ -9,9 +9,9 @@ from admin.clients.publishing import due_in
 from admin.cluster.cluster import ObservedCluster
 from admin.cluster.quotas import describe, nearly_full
 from admin.errors import KafkaUnavailableError
-from contracts import quotas
-from contracts.publish_record import PublishRecord
-from contracts.retained_view import charged_bytes
+from sluicemq.contracts import quotas
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_view import charged_bytes
 
 
 def check_room(record: PublishRecord, clients: AdministeredClients, cluster: ObservedCluster | None) -> None:

@@ -7,17 +7,17 @@ from admin.clients.administered import AdministeredClients
 from admin.cluster.cluster import ObservedCluster
 from admin.cluster.states import ALIVE
 from admin.errors import KafkaUnavailableError
-from contracts.state_record import COORDINATOR, Authentication
-from identity.audit import DEFAULT_DAYS, AuditTrail
-from identity.blocked import BlockedClients
-from identity.database import Database
-from identity.logins import Logins
-from identity.shared_subscriptions import SharedSubscriptions
-from identity.single_sign_on import SingleSignOn
-from identity.stored_credentials import StoredCredentials
-from identity.stored_providers import StoredProviders
-from identity.unauthorized import UnauthorizedClients
-from identity.users import Users
+from sluicemq.contracts.state_record import COORDINATOR, Authentication
+from sluicemq.identity.audit import DEFAULT_DAYS, AuditTrail
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.database import Database
+from sluicemq.identity.logins import Logins
+from sluicemq.identity.shared_subscriptions import SharedSubscriptions
+from sluicemq.identity.single_sign_on import SingleSignOn
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.stored_providers import StoredProviders
+from sluicemq.identity.unauthorized import UnauthorizedClients
+from sluicemq.identity.users import Users
 
 
 @dataclass

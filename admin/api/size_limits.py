@@ -14,9 +14,9 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from admin.api.caller import identify
 from admin.api.problems import ProblemError, problem
-from identity.errors import DatabaseUnavailableError
-from identity.imports.csv_rows import MAX_IMPORT_BYTES
-from identity.roles import UserRole
+from sluicemq.identity.errors import DatabaseUnavailableError
+from sluicemq.identity.imports.csv_rows import MAX_IMPORT_BYTES
+from sluicemq.identity.roles import UserRole
 
 MAX_ANONYMOUS_BYTES = 64 << 10
 """The longest login takes 15 KiB if JSON escapes every character."""

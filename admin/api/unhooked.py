@@ -7,7 +7,7 @@ from fastapi import Depends
 
 from admin.api.caller import AppServices, Viewer
 from admin.api.problems import ProblemError
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 
 HIDDEN_TOPIC = "(hidden from viewers)"
 

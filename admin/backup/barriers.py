@@ -7,11 +7,11 @@ from admin.backup.folder import Notify
 from admin.backup.logs import Logs
 from admin.cluster.uplinks import unforwarded_records
 from admin.errors import AdminError
-from contracts import typed_json
-from contracts.router_record import POSITIONS, PositionRecord
-from kafkaio.drain_barrier import DrainBarrier
-from kafkaio.edge_records import read_edges
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.router_record import POSITIONS, PositionRecord
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io.drain_barrier import DrainBarrier
+from sluicemq.kafka_io.edge_records import read_edges
 
 _POLL_SECONDS = 0.5
 _FIRST_ATTEMPT_SECONDS = 10.0

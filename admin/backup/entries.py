@@ -4,10 +4,10 @@ from typing import Any
 
 import msgspec
 
-from contracts import persisted_record
-from contracts.retained_record import is_copy
-from contracts.session_event import StoredHistory, Subscription
-from contracts.shared_record import without_member
+from sluicemq.contracts import persisted_record
+from sluicemq.contracts.retained_record import is_copy
+from sluicemq.contracts.session_event import StoredHistory, Subscription
+from sluicemq.contracts.shared_record import without_member
 
 Headers = list[tuple[str, bytes | None]]
 

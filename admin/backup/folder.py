@@ -14,7 +14,7 @@ import msgspec
 
 from admin.backup.entries import Entry, Row
 from admin.errors import AdminError, UsageError
-from contracts.tenant_record import TenantLimits
+from sluicemq.contracts.tenant_record import TenantLimits
 
 FORMAT = 1
 IDENTITY, DELAYED, INBOX, GROUPS, SESSIONS, RETAINED = PARTS = (

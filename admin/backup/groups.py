@@ -16,11 +16,11 @@ from admin.backup.entries import Entry, Group, Queued, SharedTopic
 from admin.backup.logs import Logs
 from admin.backup.persisted import PersistedQueues
 from admin.backup.sessions import applied_events, queued_late
-from contracts import shared_record, subscription_record
-from contracts.application_shares import GroupDeduplication, consumer_group, is_of_application_share
-from contracts.persisted_record import Message
-from contracts.shared_record import DispatchState, is_group, is_of_dispatcher
-from contracts.subscription_record import SubscriptionRecord
+from sluicemq.contracts import shared_record, subscription_record
+from sluicemq.contracts.application_shares import GroupDeduplication, consumer_group, is_of_application_share
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.shared_record import DispatchState, is_group, is_of_dispatcher
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 

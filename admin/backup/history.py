@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from admin.backup.entries import Headers
-from contracts.persisted_record import Message
-from contracts.publish_record import ROUTES_VERSION, routes_version, routes_version_header
-from contracts.session_event import StoredChange, StoredHistory, Subscription
-from contracts.shared_record import is_group
-from contracts.subscription_versions import MessageOrigin, is_queued_by, possible_versions
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.publish_record import ROUTES_VERSION, routes_version, routes_version_header
+from sluicemq.contracts.session_event import StoredChange, StoredHistory, Subscription
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_versions import MessageOrigin, is_queued_by, possible_versions
 from sluicemq.formats.topics import candidate_keys, shape_of
 
 

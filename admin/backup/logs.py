@@ -6,19 +6,19 @@ from contextlib import closing, contextmanager, suppress
 from admin.backup.entries import Message
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import SECONDS_TO_ANSWER
-from contracts import persisted_record, probe_record, retained_record
-from contracts.consumer_groups import intake_group
-from contracts.hooked_record import TRANSFORMATIONS_TOPIC
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import KafkaConnection
-from kafkaio import Message as Record
-from kafkaio.admin.inspection import Inspector
-from kafkaio.batches import offset_of
-from kafkaio.groups.positions import Positions
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
+from sluicemq.contracts import persisted_record, probe_record, retained_record
+from sluicemq.contracts.consumer_groups import intake_group
+from sluicemq.contracts.hooked_record import TRANSFORMATIONS_TOPIC
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io import Message as Record
+from sluicemq.kafka_io.admin.inspection import Inspector
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.groups.positions import Positions
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
 
 _SECONDS = 90.0  # without progress; the open transaction of a killed node blocks a read until Kafka aborts it
 

@@ -12,9 +12,10 @@ import msgspec
 from admin.backup.entries import Headers
 from admin.backup.logs import Logs
 from admin.errors import AdminError
-from contracts import persisted_record
-from contracts.partitioner import partition_of
-from contracts.persisted_log import (
+from coordinator.forwarding.backlogs import stored_or_logged
+from sluicemq.contracts import persisted_record
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_log import (
     ClearedMessages,
     PartitionFold,
     Position,
@@ -22,10 +23,9 @@ from contracts.persisted_log import (
     is_shared,
     unfinished_in,
 )
-from contracts.persisted_record import Event, EventKind, Message, memory_of
-from contracts.shared_record import is_group
-from coordinator.forwarding.backlogs import stored_or_logged
-from stores.port import PAGE_BYTES, ClientBacklog, Store
+from sluicemq.contracts.persisted_record import Event, EventKind, Message, memory_of
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _FOLDED_BYTES = 16 << 20
 

@@ -10,16 +10,16 @@ from admin.backup.history import Changes, with_version
 from admin.backup.logs import Logs
 from admin.backup.persisted import PersistedQueues
 from admin.backup.sessions import Returning, StoredSession, read_sessions
-from contracts.application_progress import Progress, unfinished
-from contracts.persisted_log import Repeats, is_below_qos_2
-from contracts.persisted_record import Message
-from contracts.publish_record import ROUTES_VERSION
-from contracts.routed_record import includes
-from contracts.session_event import APPLICATION, Subscription
-from contracts.shared_record import is_group
+from sluicemq.contracts.application_progress import Progress, unfinished
+from sluicemq.contracts.persisted_log import Repeats, is_below_qos_2
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.publish_record import ROUTES_VERSION
+from sluicemq.contracts.routed_record import includes
+from sluicemq.contracts.session_event import APPLICATION, Subscription
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats import headers as h
 from sluicemq.formats.topics import matches
-from stores.port import Store
+from sluicemq.stores.port import Store
 
 _PER_READ = 32  # sessions whose queues are read from the store together
 _WINDOW = 1_000

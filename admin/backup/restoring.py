@@ -19,40 +19,40 @@ from admin.clients.outcomes import recorded
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import TopicAdministration, topic_administration
-from contracts import (
+from sluicemq.contracts import (
     application_shares,
     persisted_record,
     retained_record,
     session_record,
     subscription_record,
 )
-from contracts.application_progress import Progress
-from contracts.hooked_record import TRANSFORMATIONS_TOPIC
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
-from contracts.ordering import TopicPartitioner
-from contracts.partitioner import partition_of
-from contracts.persisted_record import EventKind
-from contracts.routed_record import ROUTED_HEADERS, encode_id
-from contracts.session_event import APPLICATION, InboundExchange
-from contracts.session_record import OFFLINE, SessionPart, SessionRecord, StoredWill
-from contracts.session_subscriptions import record_of
-from contracts.shared_record import RESTORED, encode_state_key, is_group
-from contracts.will_record import Will
-from identity.changes import record_change
-from identity.database import Database
-from identity.dump import is_loaded, is_unused, load_rows
-from kafkaio import Kafka, KafkaConnection, KafkaError
-from kafkaio import Message as Record
-from kafkaio.clients import new_producer
-from kafkaio.clock_watch import ClockWatch
-from kafkaio.offsets import Offsets
-from kafkaio.producing import flush, produce_blocking
-from kafkaio.topics import delete_records
-from kafkaio.transformations import create_hooked_topic
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.hooked_record import TRANSFORMATIONS_TOPIC
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.contracts.routed_record import ROUTED_HEADERS, encode_id
+from sluicemq.contracts.session_event import APPLICATION, InboundExchange
+from sluicemq.contracts.session_record import OFFLINE, SessionPart, SessionRecord, StoredWill
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.shared_record import RESTORED, encode_state_key, is_group
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import parse_share
-from stores.port import Store
+from sluicemq.identity.changes import record_change
+from sluicemq.identity.database import Database
+from sluicemq.identity.dump import is_loaded, is_unused, load_rows
+from sluicemq.kafka_io import Kafka, KafkaConnection, KafkaError
+from sluicemq.kafka_io import Message as Record
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.clock_watch import ClockWatch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.producing import flush, produce_blocking
+from sluicemq.kafka_io.topics import delete_records
+from sluicemq.kafka_io.transformations import create_hooked_topic
+from sluicemq.stores.port import Store
 
 _NODE = "restored"
 """The last node of every session. It has no topics, so nothing is routed to it, and each client counts as moved."""

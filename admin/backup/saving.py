@@ -14,19 +14,19 @@ from admin.backup.queues import Queues
 from admin.backup.wills import read_wills, with_wills
 from admin.cluster.states import ALIVE, StateView
 from admin.errors import AdminError, UsageError
-from contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import packet_limit
-from contracts.wall_clock import epoch_ms
-from identity.changes import record_change
-from identity.database import Database
-from identity.dump import dump_rows
-from kafkaio import KafkaConnection
-from kafkaio.clock_watch import ClockWatch
-from kafkaio.record_limits import record_limit
-from kafkaio.settings_log import SettingsLog
-from stores.port import Store
-from stores.store_id import IdentifiedStore
+from sluicemq.contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_sizes import packet_limit
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.identity.changes import record_change
+from sluicemq.identity.database import Database
+from sluicemq.identity.dump import dump_rows
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.clock_watch import ClockWatch
+from sluicemq.kafka_io.record_limits import record_limit
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.stores.port import Store
+from sluicemq.stores.store_id import IdentifiedStore
 
 
 def save(

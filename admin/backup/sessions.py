@@ -8,11 +8,13 @@ from dataclasses import dataclass, field, replace
 from admin.backup.entries import DelayedWill, Session
 from admin.backup.history import without_offsets
 from admin.backup.logs import Logs
-from contracts import session_event, session_record
-from contracts.application_progress import Progress
-from contracts.consumer_groups import sessions_group
-from contracts.persisted_record import packet_id
-from contracts.session_event import (
+from coordinator.sessions.effects import Store
+from coordinator.sessions.ownership import Ownership
+from sluicemq.contracts import session_event, session_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.persisted_record import packet_id
+from sluicemq.contracts.session_event import (
     APPLICATION,
     CommandGiven,
     ConnectionEnded,
@@ -23,7 +25,7 @@ from contracts.session_event import (
     SessionEvent,
     Subscription,
 )
-from contracts.session_record import (
+from sluicemq.contracts.session_record import (
     CONNECTED,
     LINGERING,
     KeyPart,
@@ -32,10 +34,8 @@ from contracts.session_record import (
     SessionRecord,
     StoredWill,
 )
-from coordinator.sessions.effects import Store
-from coordinator.sessions.ownership import Ownership
-from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io.records import record_headers
 
 _Parts = dict[KeyPart, SessionRecord | SessionPart | None]
 

@@ -8,18 +8,18 @@ from admin.errors import AdminError
 from admin.kafka_topics import TopicAdministration
 from admin.topic_audit import DEFAULT_PARTITIONS, shared_topics
 from admin.topic_ordering import establish_rules
-from contracts import tenant_record
-from contracts.cluster_settings import RESTORE, STORE, RecordedSetting
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import OrderingRules
-from identity.database import Database
-from identity.dump import is_unused
-from kafkaio.agreement import Agreement
-from kafkaio.offsets import Offsets
-from kafkaio.record_limits import check_packet_limit
-from kafkaio.settings_log import SettingsLog
-from stores.port import Store
-from stores.store_id import IdentifiedStore
+from sluicemq.contracts import tenant_record
+from sluicemq.contracts.cluster_settings import RESTORE, STORE, RecordedSetting
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.identity.database import Database
+from sluicemq.identity.dump import is_unused
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.record_limits import check_packet_limit
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.stores.port import Store
+from sluicemq.stores.store_id import IdentifiedStore
 
 _AUTHOR = "`sluicemq restore`"
 

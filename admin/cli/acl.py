@@ -11,11 +11,12 @@ from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.imports import CsvFile, DryRun, IgnoredColumns, import_lines, print_report
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.errors import AdminError, UsageError
-from identity.answers import Rules
-from identity.credentials import BasicCredentials, Credentials, ScramCredentials
-from identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
-from identity.patterns import CLIENT_ID, USERNAME
-from identity.rules import (
+from sluicemq.formats.system_topics import is_about_clients
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCredentials
+from sluicemq.identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
+from sluicemq.identity.patterns import CLIENT_ID, USERNAME
+from sluicemq.identity.rules import (
     Action,
     Permissions,
     patterns_of,
@@ -24,7 +25,6 @@ from identity.rules import (
     with_pattern,
     with_patterns,
 )
-from sluicemq.formats.system_topics import is_about_clients
 
 app = typer.Typer(help="List, add, import, remove and check rules of credentials.", no_args_is_help=True)
 
@@ -135,7 +135,7 @@ def import_rules(
     file: CsvFile, database: DatabaseUrl, ignored_columns: IgnoredColumns = None, dry_run: DryRun = False
 ) -> None:
     """Add rules from a CSV file (credentials, action, and filter, deny or pattern), all or nothing."""
-    from identity.imports import rules_file
+    from sluicemq.identity.imports import rules_file
 
     with identity_database(database) as stored:
         report = rules_file.import_rules(

@@ -19,17 +19,17 @@ from admin.cli.kafka_options import (
 )
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
-from configuration.sections.shared import AdminSection
-from configuration.startup import configured_text
-from kafkaio import KafkaConnection
+from sluicemq.configuration.sections.shared import AdminSection
+from sluicemq.configuration.startup import configured_text
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka.connection import CONFIG_VARIABLE
-from stores.errors import StoreUrlError
-from telemetry.addresses import http_url
-from telemetry.health import CachedCheck
-from telemetry.logs import configure_logs
-from telemetry.server import serving
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.stores.errors import StoreUrlError
+from sluicemq.telemetry.addresses import http_url
+from sluicemq.telemetry.health import CachedCheck
+from sluicemq.telemetry.logs import configure_logs
+from sluicemq.telemetry.server import serving
 
 if TYPE_CHECKING:
     from admin.clients.administered import AdministeredClients
@@ -98,8 +98,8 @@ def administration(
         from admin.cluster.sinks import SinkUrls
         from admin.console.mount import mount_console
         from admin.console.view import HOME
-        from identity.single_sign_on import configured_single_sign_on
-        from kafkaio.clock_watch import ClockWatch
+        from sluicemq.identity.single_sign_on import configured_single_sign_on
+        from sluicemq.kafka_io.clock_watch import ClockWatch
     except ModuleNotFoundError as error:
         raise AdminError(f"The administration needs {error.name}: install sluicemq[admin].") from error
 
@@ -170,7 +170,7 @@ def _open_clients(kafka: KafkaConnection, prefix: str, store: str | None) -> Adm
         UsageError: The prefix or the store URL is invalid.
     """
     from admin.clients.administered import open_clients
-    from stores.open import open_store, require_known_scheme
+    from sluicemq.stores.open import open_store, require_known_scheme
 
     try:
         if store is None:

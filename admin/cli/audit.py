@@ -13,7 +13,7 @@ from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.formatting import assignments
 
 if TYPE_CHECKING:
-    from identity.audit import AuditEntry
+    from sluicemq.identity.audit import AuditEntry
 
 app = typer.Typer(help="Show administrators' logins and changes.", no_args_is_help=True)
 

@@ -15,11 +15,11 @@ import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError
-from configuration.errors import ConfigurationError
-from identity.changes import Recorder, recording
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.identity.changes import Recorder, recording
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from identity.audit import AuditTrail
+    from sluicemq.identity.audit import AuditTrail
 
 UNAUDITED = {
     "admin", "coordinator", "demo", "gateway", "integrate", "notebooks", "submit", "up",
@@ -85,12 +85,12 @@ def _recorder(url: str, action: str, cluster: Mapping[str, object], stack: ExitS
 
     @functools.cache
     def trail() -> AuditTrail:
-        from identity.audit import AuditTrail
+        from sluicemq.identity.audit import AuditTrail
 
         return AuditTrail(stack.enter_context(closing(open_or_create(url))), audit_days())
 
     def record(summary: str, details: Mapping[str, object]) -> None:
-        from identity.audit import CLI
+        from sluicemq.identity.audit import CLI
 
         try:
             with plain_errors():

@@ -26,15 +26,15 @@ from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_topics import AUTOMATIC
 from admin.topic_audit import DEFAULT_PARTITIONS
-from contracts import sizing
-from identity.database import Database
-from identity.engine import is_new, location
-from identity.models import CredentialsRow, UserRow
+from sluicemq.contracts import sizing
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from stores import StoreError, StoreUrlError, open_store
-from stores.open import SQL_SCHEMES
-from stores.port import Store
-from stores.sql_engine import lacks_table
+from sluicemq.identity.database import Database
+from sluicemq.identity.engine import is_new, location
+from sluicemq.identity.models import CredentialsRow, UserRow
+from sluicemq.stores import StoreError, StoreUrlError, open_store
+from sluicemq.stores.open import SQL_SCHEMES
+from sluicemq.stores.port import Store
+from sluicemq.stores.sql_engine import lacks_table
 
 Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The backup's folder.", show_default=False)]
 StoreUrl = Annotated[

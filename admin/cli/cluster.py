@@ -17,19 +17,19 @@ from admin.cluster.states import ALIVE, StateView
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_errors import admin_errors
-from configuration.catalog import SETTINGS
-from configuration.cluster_settings import COMPARED, parse_client_type
-from configuration.model import Source, upper_case_environment
-from contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
-from contracts.record_format import NEWEST_FORMAT, format_in, newest_format, sharing_in
-from contracts.state_record import SESSION_SINK, sink_key
-from kafkaio.agreement import Agreement
-from kafkaio.settings_evidence import Evidence
-from kafkaio.settings_log import SettingsLog
+from sluicemq.configuration.catalog import SETTINGS
+from sluicemq.configuration.cluster_settings import COMPARED, parse_client_type
+from sluicemq.configuration.model import Source, upper_case_environment
+from sluicemq.contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
+from sluicemq.contracts.record_format import NEWEST_FORMAT, format_in, newest_format, sharing_in
+from sluicemq.contracts.state_record import SESSION_SINK, sink_key
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka.errors import KafkaIOError
-from stores import StoreError, open_store
-from stores.store_id import IdentifiedStore
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.settings_evidence import Evidence
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.stores import StoreError, open_store
+from sluicemq.stores.store_id import IdentifiedStore
 
 app = typer.Typer(help="Show and change the settings on which all nodes must agree.", no_args_is_help=True)
 

@@ -13,15 +13,15 @@ from admin.cli.config_option import table_flags
 from admin.cli.console import out
 from admin.cli.kafka_options import load_connection, topic_names
 from admin.cli.telemetry import read_telemetry
-from configuration.catalog import COMMAND_TABLES, JOB_TABLES, SETTINGS
-from configuration.errors import ConfigurationError
-from configuration.masking import masked
-from configuration.model import Source, upper_case_environment
-from configuration.named_files import check_named_files
-from configuration.sources import FILE_HELP, FILE_VARIABLE, environment, file_table, select_file
-from configuration.startup import flag_variable, reject_fatal, warn_unknown
-from configuration.tbmq_names import FLAG_VARIABLES, alias_in_use
-from configuration.unknown_names import unknown_names
+from sluicemq.configuration.catalog import COMMAND_TABLES, JOB_TABLES, SETTINGS
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.masking import masked
+from sluicemq.configuration.model import Source, upper_case_environment
+from sluicemq.configuration.named_files import check_named_files
+from sluicemq.configuration.sources import FILE_HELP, FILE_VARIABLE, environment, file_table, select_file
+from sluicemq.configuration.startup import flag_variable, reject_fatal, warn_unknown
+from sluicemq.configuration.tbmq_names import FLAG_VARIABLES, alias_in_use
+from sluicemq.configuration.unknown_names import unknown_names
 
 app = typer.Typer(help="Inspect the settings.", no_args_is_help=True)
 
@@ -93,7 +93,7 @@ def _text(value: Any) -> str:
 def _validate() -> None:
     from edge.gateway.errors import CertificateFilesError  # Other commands must not wait for these imports.
     from edge.gateway.settings.config import GatewayConfig
-    from identity.settings import OrderSettings
+    from sluicemq.identity.settings import OrderSettings
 
     usually_flags = {"node", "kafka"} - GatewayConfig.configured().keys()
     gateway = GatewayConfig.load(**dict.fromkeys(usually_flags, "unset"))

@@ -8,9 +8,9 @@ from typing import Annotated, Any
 
 import typer
 
-from configuration import startup
-from configuration.catalog import COMMAND_TABLES, SETTINGS
-from configuration.sources import FILE_HELP, FILE_VARIABLE
+from sluicemq.configuration import startup
+from sluicemq.configuration.catalog import COMMAND_TABLES, SETTINGS
+from sluicemq.configuration.sources import FILE_HELP, FILE_VARIABLE
 
 
 def add_config_option(app: typer.Typer, *, except_for: Collection[str] = ()) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 from rich.console import Console
 from rich.text import Text
 
-from telemetry.escaping import printable
+from sluicemq.telemetry.escaping import printable
 
 
 class _LiteralConsole(Console):

@@ -5,7 +5,7 @@ from admin.cli.node_options import NodeId, node_flags
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka_config.errors import KafkaIOError
 
 
 def coordinator(
@@ -27,8 +27,8 @@ def coordinator(
     from admin.node.server import run
     from coordinator.config import CoordinatorConfig
     from coordinator.errors import CoordinatorError
-    from stores import StoreError
-    from telemetry.logs import configure_logs
+    from sluicemq.stores import StoreError
+    from sluicemq.telemetry.logs import configure_logs
 
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     config = CoordinatorConfig.load(**node_flags(node, kafka, kafka_config, topic_prefix, telemetry))

@@ -22,7 +22,7 @@ from admin.cli.imports import (
 )
 from admin.cli.tenant_options import AllTenants, tenant_choice
 from admin.errors import AdminError
-from identity.changes import record_change
+from sluicemq.identity.changes import record_change
 
 
 def import_csv(
@@ -40,8 +40,8 @@ def import_csv(
 
     Missing columns and empty password cells keep the stored values. Widened permissions are listed.
     """
-    from identity.imports.credentials_file import import_credentials
-    from identity.imports.credentials_import import Hashing
+    from sluicemq.identity.imports.credentials_file import import_credentials
+    from sluicemq.identity.imports.credentials_import import Hashing
 
     with identity_database(database) as stored:
         report = import_credentials(
@@ -75,7 +75,7 @@ def import_mosquitto(
     dry_run: DryRun = False,
 ) -> None:
     """Add or update users from a Mosquitto password file, all or nothing. Devices keep their passwords."""
-    from identity.imports.mosquitto import migration
+    from sluicemq.identity.imports.mosquitto import migration
 
     passwords = import_lines(password_file)
     rules = import_lines(acl) if acl else None
@@ -98,7 +98,7 @@ def export_csv(
     ] = False,
 ) -> None:
     """Write all credentials as CSV that `import` reads and that is safe to open in a spreadsheet."""
-    from identity.imports.credentials_export import write_credentials
+    from sluicemq.identity.imports.credentials_export import write_credentials
 
     destination = _utf8_stdout() if file is None or file == Path("-") else _new_private_file(file)
     with identity_database(database) as stored, destination as output:

@@ -21,8 +21,8 @@ from admin.errors import AdminError, UsageError
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import validate_topic
-from stores.errors import StoreUrlError
-from stores.open import open_store, require_known_scheme
+from sluicemq.stores.errors import StoreUrlError
+from sluicemq.stores.open import open_store, require_known_scheme
 
 
 def explain(

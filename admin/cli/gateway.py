@@ -78,10 +78,10 @@ def gateway(
     from coordinator.errors import CoordinatorError
     from edge.gateway.errors import GatewayError
     from edge.gateway.settings.config import GatewayConfig
-    from identity.errors import IdentityError
-    from sluicemq.kafka.errors import KafkaIOError
-    from stores import StoreError
-    from telemetry.logs import configure_logs
+    from sluicemq.identity.errors import IdentityError
+    from sluicemq.kafka_config.errors import KafkaIOError
+    from sluicemq.stores import StoreError
+    from sluicemq.telemetry.logs import configure_logs
 
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     given = node_flags(node, kafka, kafka_config, topic_prefix, telemetry) | {"role": role}

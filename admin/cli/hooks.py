@@ -16,11 +16,11 @@ from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import AdminError, UsageError
 from admin.stack.spark_submit import submit_command, submit_environment
-from configuration.startup import configured_text
+from sluicemq.configuration.startup import configured_text
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import validate_filter
-from sluicemq.kafka.connection import CONFIG_VARIABLE
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE
 
 app = typer.Typer(help="Check the router's transformations and rules.", no_args_is_help=True)
 

@@ -12,17 +12,17 @@ import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError, UsageError
-from configuration.sections.shared import AdminSection
-from identity.errors import DatabaseUrlError, IdentityError, InvalidError
+from sluicemq.configuration.sections.shared import AdminSection
+from sluicemq.identity.errors import DatabaseUrlError, IdentityError, InvalidError
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from identity.audit import AuditTrail
-    from identity.blocked import BlockedClients
-    from identity.database import Database
-    from identity.shared_subscriptions import SharedSubscriptions
-    from identity.stored_credentials import StoredCredentials
-    from identity.unauthorized import UnauthorizedClients
-    from identity.users import Users
+    from sluicemq.identity.audit import AuditTrail
+    from sluicemq.identity.blocked import BlockedClients
+    from sluicemq.identity.database import Database
+    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
+    from sluicemq.identity.stored_credentials import StoredCredentials
+    from sluicemq.identity.unauthorized import UnauthorizedClients
+    from sluicemq.identity.users import Users
 
 _OPTION: Any = typer.Option(
     "--database",
@@ -55,12 +55,12 @@ def identity_database(url: str) -> Iterator[Repositories]:
         UsageError: The URL or a value used in the block is invalid.
         AdminError: The database is unavailable, or a record is missing or already exists.
     """
-    from identity.audit import AuditTrail
-    from identity.blocked import BlockedClients
-    from identity.shared_subscriptions import SharedSubscriptions
-    from identity.stored_credentials import StoredCredentials
-    from identity.unauthorized import UnauthorizedClients
-    from identity.users import Users
+    from sluicemq.identity.audit import AuditTrail
+    from sluicemq.identity.blocked import BlockedClients
+    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
+    from sluicemq.identity.stored_credentials import StoredCredentials
+    from sluicemq.identity.unauthorized import UnauthorizedClients
+    from sluicemq.identity.users import Users
 
     with plain_errors():
         database = open_or_create(url)
@@ -79,8 +79,8 @@ def identity_database(url: str) -> Iterator[Repositories]:
 
 def open_or_create(url: str) -> Database:
     """Like `open_database`, but it says if the database is new, because the URL may be mistyped."""
-    from identity.database import open_database
-    from identity.engine import is_new, location
+    from sluicemq.identity.database import open_database
+    from sluicemq.identity.engine import is_new, location
 
     was_missing = is_new(url)
     database = open_database(url)
@@ -92,8 +92,8 @@ def open_or_create(url: str) -> Database:
 @contextmanager
 def dry_run_database(url: str) -> Iterator[str]:
     """The URL for a dry run: that of a temporary database, if opening the given one would create it."""
-    from identity.database import open_database
-    from identity.engine import is_new, location, needs_migration
+    from sluicemq.identity.database import open_database
+    from sluicemq.identity.engine import is_new, location, needs_migration
 
     with plain_errors():
         exists = not is_new(url)

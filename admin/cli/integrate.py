@@ -16,14 +16,14 @@ from admin.errors import AdminError, UsageError
 from admin.integrations.check import Outcome, check_connections
 from admin.integrations.kafka_job import running_kafka_job
 from admin.stack.jars import login_environment
-from configuration.integrations.bridge import BrokerUrl
-from configuration.integrations.file import Integrations, read_integrations
-from configuration.startup import configured_text
 from edge.integrations.worker import build_integrations, reporting, run_worker
+from sluicemq.configuration.integrations.bridge import BrokerUrl
+from sluicemq.configuration.integrations.file import Integrations, read_integrations
+from sluicemq.configuration.startup import configured_text
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka.connection import CONFIG_VARIABLE
-from telemetry.addresses import Address, address_text
-from telemetry.logs import configure_logs
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+from sluicemq.telemetry.addresses import Address, address_text
+from sluicemq.telemetry.logs import configure_logs
 
 
 def integrate(

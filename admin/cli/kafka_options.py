@@ -10,16 +10,16 @@ from admin.cli.console import notify
 from admin.cli.local_stack import kafka_hint
 from admin.errors import UsageError
 from admin.kafka_errors import admin_errors
-from configuration.sources import file_table
-from configuration.startup import configured_text
-from contracts.kafka_topics import KafkaTopics
-from contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
-from kafkaio import KafkaConnection
-from kafkaio.preflight import check_access
-from kafkaio.topics import configured_overrides
+from sluicemq.configuration.sources import file_table
+from sluicemq.configuration.startup import configured_text
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
 from sluicemq.formats.errors import ContractError
-from sluicemq.kafka.connection import CONFIG_VARIABLE
-from sluicemq.kafka.errors import NoServersError
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+from sluicemq.kafka_config.errors import NoServersError
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.topics import configured_overrides
 
 KafkaServers = Annotated[
     str | None,

@@ -14,7 +14,7 @@ from admin.cli.times import parse_time
 from admin.errors import AdminError, UsageError
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from stores.messages import FoundMessage, MessageRange
+    from sluicemq.stores.messages import FoundMessage, MessageRange
 
 _PREVIEW_CHARS = 80
 """Payload characters shown in the table."""
@@ -53,7 +53,7 @@ def messages(
     ] = False,
 ) -> None:
     """List stored messages, ordered by offset for a topic and by time for a wildcard filter."""
-    from stores.messages import MessageRange
+    from sluicemq.stores.messages import MessageRange
 
     wanted = MessageRange(
         filter,
@@ -78,8 +78,8 @@ def messages(
 
 def _query(url: str, wanted: MessageRange) -> list[FoundMessage]:
     from sluicemq.formats.errors import TopicError
-    from stores import StoreError, StoreUrlError
-    from stores.messages import MessageStore
+    from sluicemq.stores import StoreError, StoreUrlError
+    from sluicemq.stores.messages import MessageStore
 
     try:
         store = MessageStore(url)

@@ -14,8 +14,8 @@ from admin.cluster.cluster import ClusterSettings, ObservedCluster, open_cluster
 from admin.cluster.states import ALIVE
 from admin.errors import AdminError
 from admin.formatting import counted
-from kafkaio import KafkaConnection
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.kafka_io import KafkaConnection
 
 app = typer.Typer(help="Drain and remove nodes. `sluicemq status` lists them.", no_args_is_help=True)
 

@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 
 from admin.errors import UsageError
-from contracts.ordering import OrderingRules
+from sluicemq.contracts.ordering import OrderingRules
 from sluicemq.formats.errors import ContractError
 
 OrderingRule = Annotated[

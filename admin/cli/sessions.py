@@ -12,10 +12,10 @@ from admin.clients.handover import Handover, hand_over
 from admin.clients.view import follow_sessions, loaded
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
-from contracts.login import ANY_LOGIN
-from kafkaio.writing import Writer
+from sluicemq.contracts.login import ANY_LOGIN
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io.writing import Writer
 
 app = typer.Typer(help="Hand persistent sessions over to other logins.", no_args_is_help=True)
 

@@ -30,7 +30,7 @@ from admin.share_entities import DEFAULT_PARTITIONS, ShareEntities, entity_topic
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from identity.shared_subscriptions import SharedSubscriptions
+    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
 
 app = typer.Typer(
     help="Manage the Kafka topics for shared subscriptions of APPLICATIONs ($share/GROUP/FILTER).",

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from admin.cluster.cluster import ObservedCluster
     from admin.cluster.nodes import Node, RouterDetails
     from admin.cluster.overview import Overview
-    from kafkaio import KafkaConnection
+    from sluicemq.kafka_io import KafkaConnection
 
 
 def status(

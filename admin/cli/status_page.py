@@ -20,7 +20,7 @@ from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
 from admin.cluster.routers import RouterInstance
 from admin.formatting import counted, listed, node_kind, size
-from contracts.state_record import COMBINED, COORDINATOR, EDGE
+from sluicemq.contracts.state_record import COMBINED, COORDINATOR, EDGE
 
 _BARS = " ▁▂▃▄▅▆▇█"
 _HISTORY = 60

@@ -5,8 +5,8 @@ from typing import Annotated
 import typer
 
 from admin.errors import UsageError
-from telemetry.logs import LEVELS
-from telemetry.settings import (
+from sluicemq.telemetry.logs import LEVELS
+from sluicemq.telemetry.settings import (
     FORMAT_VARIABLE,
     LEVEL_VARIABLE,
     LISTEN_HELP,

@@ -34,10 +34,10 @@ from admin.tenants import (
     tenants_of,
     with_typed_limits,
 )
-from identity.mount_points import typed_mount_point
-from kafkaio import KafkaConnection
-from kafkaio.settings_log import SettingsLog
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.identity.mount_points import typed_mount_point
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 app = typer.Typer(
     help="List, limit and remove the tenants, which credentials name by a mount point.", no_args_is_help=True

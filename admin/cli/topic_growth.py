@@ -9,9 +9,9 @@ from admin.backup.logs import opened_logs
 from admin.cli.console import notify
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.stack.router import slots_for
-from contracts.routed_record import RULE_STRIDE
-from identity.changes import record_change
+from sluicemq.contracts.routed_record import RULE_STRIDE
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.identity.changes import record_change
 
 
 def grow(

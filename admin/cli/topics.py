@@ -35,14 +35,14 @@ from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
 from admin.topic_ordering import establish_rules, require_rules
 from admin.topic_repair import obstacle, plan_replicas, repair_topics, retention_effects
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.ordering import OrderingRules
-from contracts.record_sizes import sized_for
-from contracts.sizing import client_partitions
-from identity.changes import record_change
-from kafkaio.ordering import read_rules
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.contracts.record_sizes import sized_for
+from sluicemq.contracts.sizing import client_partitions
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
+from sluicemq.identity.changes import record_change
+from sluicemq.kafka_io.ordering import read_rules
 
 app = typer.Typer(
     help="Create, check, repair, grow and describe the Kafka topics of a cluster.", no_args_is_help=True

@@ -21,13 +21,13 @@ from admin.cli.kafka_options import (
 from admin.errors import UsageError
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
 from admin.traces import Trace
-from contracts.kafka_topics import KafkaTopics
-from contracts.trace_record import LONGEST_SECONDS
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.trace_record import LONGEST_SECONDS
 from sluicemq.formats.errors import ContractError, TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.times import duration_seconds
 from sluicemq.formats.topics import validate_filter
-from telemetry.escaping import printable
+from sluicemq.telemetry.escaping import printable
 
 _LIVE_PER_SECOND = 4
 MAX_MESSAGES = 12

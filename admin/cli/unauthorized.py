@@ -15,7 +15,7 @@ from admin.cli.listing import AsJson, Listing, Search
 from admin.errors import AdminError
 
 if TYPE_CHECKING:
-    from identity.unauthorized import Unauthorized
+    from sluicemq.identity.unauthorized import Unauthorized
 
 app = typer.Typer(help="List rejected clients and the reasons.", no_args_is_help=True)
 

@@ -34,12 +34,12 @@ from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.growing import grow_stack
 from admin.stack.health_watch import watching_health
 from admin.stack.kafka import HEAP_MIB
-from configuration.sources import file_path
+from sluicemq.configuration.sources import file_path
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.patterns import TopicPattern
-from telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
+from sluicemq.telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084

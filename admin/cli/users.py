@@ -11,10 +11,10 @@ from admin.cli.console import notify
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.secret_input import PasswordStdin, read_password
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 
 if TYPE_CHECKING:
-    from identity.users import User
+    from sluicemq.identity.users import User
 
 app = typer.Typer(
     help="Manage users of the web console and HTTP API. There is no default user or password.",

@@ -21,21 +21,21 @@ from admin.clients.publishing import MessagePublisher, Publisher
 from admin.clients.queued import QueueCounter, QueuedMessages
 from admin.clients.topic_watch import TopicWatch, read_publishes
 from admin.clients.view import ClusterView, follow_cluster
-from contracts import delayed_record
-from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
-from contracts.session_record import CONNECTED
-from contracts.subscription_record import SubscriptionRecord
-from identity.changes import record_change
-from kafkaio import Kafka
-from kafkaio.writing import Writer
+from sluicemq.contracts import delayed_record
+from sluicemq.contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
+from sluicemq.contracts.session_record import CONNECTED
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.mount_points import MountPoint, split_client_id
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
-from sluicemq.kafka.timeouts import round_trip
-from stores.port import Store
+from sluicemq.identity.changes import record_change
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.writing import Writer
+from sluicemq.stores.port import Store
 
 _REJECTIONS = {
     0x87: "the client's access rules do not allow it",

@@ -4,10 +4,10 @@ import time
 from collections.abc import Callable, Generator
 from contextlib import closing
 
-from kafkaio import Kafka, Message
-from kafkaio.batches import follow
-from kafkaio.offsets import from_end
-from kafkaio.writing import Record, Writer
+from sluicemq.kafka_io import Kafka, Message
+from sluicemq.kafka_io.batches import follow
+from sluicemq.kafka_io.offsets import from_end
+from sluicemq.kafka_io.writing import Record, Writer
 
 
 def ask(

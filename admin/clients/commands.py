@@ -9,17 +9,17 @@ from typing import Protocol
 
 from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from contracts import command_answer, session_event
-from contracts.command_answer import CommandAnswer
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import HAND_OVER, CommandGiven, Subscription
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.topics import create_topics
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import command_answer, session_event
+from sluicemq.contracts.command_answer import CommandAnswer
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_event import HAND_OVER, CommandGiven, Subscription
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.kafka_io.writing import Record, Writer
 
 TIMEOUT_SECONDS = 15.0
 """A gateway needs about ten seconds to take over another's sessions."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from admin.clients.search import matcher
-from contracts import delayed_record, publish_record
+from sluicemq.contracts import delayed_record, publish_record
 from sluicemq.formats.mount_points import MountPoint
 
 KEPT_OUTCOMES = 10_000

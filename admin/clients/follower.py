@@ -10,15 +10,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol, cast
 
-from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.batches import Batch
-from kafkaio.offsets import Offsets
-from kafkaio.reader import LogReader
-from kafkaio.records import position_of, record_headers
-from kafkaio.topics import partition_counts
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import START_SECONDS, Backoff, round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import START_SECONDS, Backoff, round_trip
+from sluicemq.kafka_io import Kafka, KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.reader import LogReader
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.kafka_io.topics import partition_counts
 
 log = logging.getLogger(__name__)
 

@@ -8,7 +8,7 @@ from admin.clients.errors import ClusterTimeoutError, NotFoundError, RejectedErr
 from admin.clients.outcomes import recorded
 from admin.clients.view import ClusterView
 from admin.formatting import counted
-from contracts.login import ANY_LOGIN
+from sluicemq.contracts.login import ANY_LOGIN
 
 _NAMED_PROVIDERS = ("basic", "scram", "x509", "anonymous", "jwt")
 """Those whose logins are written `provider:name`."""

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.errors import AdminError
-from identity.changes import record_change
+from sluicemq.identity.changes import record_change
 
 
 @contextmanager

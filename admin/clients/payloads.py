@@ -6,13 +6,13 @@ from typing import Protocol
 from admin.clients.errors import NotFoundError, NotReadyError
 from admin.clients.previews import preview
 from admin.clients.retained import Place
-from contracts import retained_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
 
 _PREVIEWED_BYTES = 64 << 10  # a preview reads the whole record
 _KEPT_PREVIEWS = 1_000

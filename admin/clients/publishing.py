@@ -11,22 +11,22 @@ from typing import Protocol
 
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError, RejectedError
-from contracts import delayed_record, publish_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.publish_record import PublishRecord
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.batches import follow
-from kafkaio.records import record_headers
-from kafkaio.topics import partition_count
-from kafkaio.writing import Writer
+from sluicemq.contracts import delayed_record, publish_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.system_topics import is_system_topic
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, validate_topic
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import follow
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.topics import partition_count
+from sluicemq.kafka_io.writing import Writer
 
 
 class MessagePublisher(Protocol):

@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from admin.clients.sessions import ApplicationProgress
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.persisted_record import encode_key
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from stores.errors import StoreUnavailableError
-from stores.port import Store
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import encode_key
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.stores.errors import StoreUnavailableError
+from sluicemq.stores.port import Store
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,11 +7,11 @@ import msgspec
 
 from admin.clients.names import SortedNames
 from admin.clients.search import matcher
-from contracts import retained_record
-from contracts.hooked_record import NOTICE_PREFIX
-from contracts.publish_record import NO_PROPERTIES, MessageProperties
-from contracts.retained_record import HookStamp
-from contracts.retained_view import Retained, RetainedEffect, RetainedView, charged_bytes
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.hooked_record import NOTICE_PREFIX
+from sluicemq.contracts.publish_record import NO_PROPERTIES, MessageProperties
+from sluicemq.contracts.retained_record import HookStamp
+from sluicemq.contracts.retained_view import Retained, RetainedEffect, RetainedView, charged_bytes
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 

@@ -9,17 +9,17 @@ import msgspec
 
 from admin.clients.names import SortedNames
 from admin.clients.search import matcher
-from contracts import session_record, will_record
-from contracts.application_progress import Progress, offsets_of
-from contracts.login import Login, RefusedLogin
-from contracts.session_record import (
+from sluicemq.contracts import session_record, will_record
+from sluicemq.contracts.application_progress import Progress, offsets_of
+from sluicemq.contracts.login import Login, RefusedLogin
+from sluicemq.contracts.session_record import (
     CONNECTED,
     Part,
     SessionRecord,
     StoredWill,
     WillPart,
 )
-from contracts.will_record import Will
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import QOS, RETAIN
 from sluicemq.formats.mount_points import MountPoint, split_client_id

@@ -8,8 +8,8 @@ from itertools import groupby
 
 from admin.clients.names import SortedNames
 from admin.clients.search import is_pattern, matcher
-from contracts import subscription_record
-from contracts.subscription_record import APPLICATION_KIND, SEPARATOR, SubscriptionRecord
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, SEPARATOR, SubscriptionRecord
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.topics import SHARE_PREFIX, matches

@@ -10,12 +10,12 @@ from admin.clients.errors import ConflictError, NotReadyError
 from admin.clients.retained import RetainedQuery
 from admin.clients.topic_tree import MAX_TOPICS, Latest, TopicTree
 from admin.clients.view import ClusterView
-from contracts.probe_record import PROBE_KEY
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.batches import Batch
-from kafkaio.offsets import Offsets
-from kafkaio.reader import LogReader
+from sluicemq.contracts.probe_record import PROBE_KEY
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import Kafka, KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.reader import LogReader
 
 MAX_FILTERS = 4
 IDLE_SECONDS = 15.0

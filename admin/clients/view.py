@@ -10,9 +10,9 @@ from admin.clients.follower import LOADING, UP, Entry, Follower, KafkaFollower
 from admin.clients.retained import RetainedMessages
 from admin.clients.sessions import SessionsView
 from admin.clients.subscriptions import SubscriptionsView
-from contracts.kafka_topics import KafkaTopics
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import Kafka
 
 _POLL_SECONDS = 0.5
 

@@ -24,13 +24,13 @@ from admin.cluster.states import ALIVE, GONE, Seen, StateReader, States, StateVi
 from admin.cluster.topic_list import TopicList
 from admin.errors import AdminError, KafkaUnavailableError
 from admin.traces import Trace
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
-from contracts.state_record import gateway_key, integration_key, router_key, sink_key
-from kafkaio import Kafka
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.state_record import gateway_key, integration_key, router_key, sink_key
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 _SESSION_COUNT_TTL_SECONDS = 5.0
 """How long the session count is cached, so that polling does not load Kafka."""

@@ -11,21 +11,27 @@ from typing import Any
 
 from admin.clients.errors import NotFoundError, NotReadyError, RejectedError
 from admin.formatting import counted
-from contracts import integration_session
-from contracts.dead_letter import DEAD_LETTER_PROPERTY, RESENT_SOURCE, Document, decode_letter, resent_headers
-from contracts.kafka_topics import KafkaTopics
-from contracts.persisted_log import Repeats
-from contracts.routed_record import decode_route
-from identity.changes import MOST_ITEMS, record_change
-from kafkaio import Kafka, KafkaError, KafkaException, Message
-from kafkaio.batches import offset_of
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import integration_session
+from sluicemq.contracts.dead_letter import (
+    DEAD_LETTER_PROPERTY,
+    RESENT_SOURCE,
+    Document,
+    decode_letter,
+    resent_headers,
+)
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.contracts.routed_record import decode_route
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.identity.changes import MOST_ITEMS, record_change
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException, Message
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.writing import Record, Writer
 
 _LABEL = h.USER_PROPERTY + DEAD_LETTER_PROPERTY
 _PARTS_WITHIN = 1_000  # offsets from a letter's first part to its last

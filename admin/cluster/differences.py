@@ -5,14 +5,21 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from admin.cluster.states import ALIVE, StateView
 from admin.formatting import first_few
-from configuration.cluster_settings import (
+from sluicemq.configuration.cluster_settings import (
     COMPARED,
     COMPARED_ON_COORDINATORS,
     PROVIDERS,
     default_text,
 )
-from contracts.cluster_settings import APPLICATION_CLIENTS, BINDING, MAY_DIFFER, STORE, quoted, shortened
-from contracts.state_record import COORDINATOR, EDGE
+from sluicemq.contracts.cluster_settings import (
+    APPLICATION_CLIENTS,
+    BINDING,
+    MAY_DIFFER,
+    STORE,
+    quoted,
+    shortened,
+)
+from sluicemq.contracts.state_record import COORDINATOR, EDGE
 
 Difference = tuple[str, str, str]
 """A setting's name, the kind of difference, and the rest of a sentence that begins with the name."""

@@ -1,7 +1,7 @@
 """What operators are told about Kafka's disk; pure."""
 
 from admin.formatting import duration, listed, size
-from contracts.state_record import DiskState
+from sluicemq.contracts.state_record import DiskState
 
 _DAY = 86_400
 _WARNING_SECONDS = 7 * _DAY

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
 from admin.cluster.states import StateReader, StateView
-from contracts import typed_json
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import REMOVALS, Removal
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException
-from kafkaio.preflight import denied_topics
-from kafkaio.writing import Writer
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import REMOVALS, Removal
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.preflight import denied_topics
+from sluicemq.kafka_io.writing import Writer
 
 WAIT_SECONDS = 120
 """The router needs a rollover, which loads its whole table."""

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from admin.cluster.counter_labels import LABELS
 from admin.cluster.states import StateView
-from contracts.client_drops import MAX_LISTED, ClientDrops, shortened
-from contracts.shared_record import is_group
-from telemetry.counters import DROPPED
+from sluicemq.contracts.client_drops import MAX_LISTED, ClientDrops, shortened
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.telemetry.counters import DROPPED
 
 _LABELS = {
     "node": LABELS,

@@ -1,11 +1,11 @@
-"""Which components keep a cluster from writing the newest format (`contracts.record_format`); pure."""
+"""Which components keep a cluster from writing the newest format (`sluicemq.contracts.record_format`); pure."""
 
 from collections.abc import Iterator
 
 from admin.cluster.states import ALIVE, STOPPED, StateView
 from admin.formatting import node_kind
-from contracts.record_format import NEWEST_FORMAT, format_in
-from contracts.state_record import EDGE, SESSION_SINK
+from sluicemq.contracts.record_format import NEWEST_FORMAT, format_in
+from sluicemq.contracts.state_record import EDGE, SESSION_SINK
 
 
 def old_components(view: StateView, needed: int = NEWEST_FORMAT) -> dict[str, str]:

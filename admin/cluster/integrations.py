@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from admin.cluster.states import ALIVE, UNRESPONSIVE, Seen, StateView, Workers
-from contracts.state_record import FailingCheck, IntegrationState, integration_key
-from telemetry.integrations import RETRYING, RUNNING, STANDBY
+from sluicemq.contracts.state_record import FailingCheck, IntegrationState, integration_key
+from sluicemq.telemetry.integrations import RETRYING, RUNNING, STANDBY
 
 _KEEP_SECONDS = 600.0
 """Long enough that a worker which only restarts keeps its record."""

@@ -9,11 +9,11 @@ from typing import Any
 
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration, topic_administration
-from kafkaio import Kafka, KafkaException
-from kafkaio.admin.inspection import Group, Inspector
-from kafkaio.offsets import Offsets, Partition
-from sluicemq.kafka.errors import KafkaIOError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.admin.inspection import Group, Inspector
+from sluicemq.kafka_io.offsets import Offsets, Partition
 
 __all__ = ["Group", "KafkaObserver", "Place"]
 

@@ -10,14 +10,14 @@ from admin.cluster.uplinks import unforwarded_records
 from admin.formatting import counted
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import topic_administration
-from contracts import drain_record
-from contracts.drain_record import DrainWanted
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import COORDINATOR, gateway_key
-from kafkaio import Kafka
-from kafkaio.edge_records import StoredEdge, read_edges
-from kafkaio.writing import Writer
+from sluicemq.contracts import drain_record
+from sluicemq.contracts.drain_record import DrainWanted
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import COORDINATOR, gateway_key
 from sluicemq.formats.errors import ContractError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.edge_records import StoredEdge, read_edges
+from sluicemq.kafka_io.writing import Writer
 
 
 def drain_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str, rate: float | None) -> None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.states import ALIVE, StateView
-from contracts.state_record import (
+from sluicemq.contracts.state_record import (
     COMBINED,
     EDGE,
     AdmissionState,
@@ -15,7 +15,7 @@ from contracts.state_record import (
     RouterSeen,
     SpoolState,
 )
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 
 @dataclass(frozen=True)

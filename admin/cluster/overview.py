@@ -13,8 +13,8 @@ from admin.cluster.notices import notices
 from admin.cluster.problems import Cause, Problem, problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, Seen, StateView
-from contracts.session_census import Census
-from contracts.state_record import DiskState, FailingCheck, Rates, RouterState, SinkState
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.state_record import DiskState, FailingCheck, Rates, RouterState, SinkState
 
 UNKNOWN = "unknown"
 """The router's state before any has reported."""

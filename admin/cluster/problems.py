@@ -14,7 +14,7 @@ from admin.cluster.integrations import current_worker, running_workers
 from admin.cluster.quotas import describe, nearly_full
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from admin.formatting import counted, duration, first_few, node_kind
-from contracts.state_record import (
+from sluicemq.contracts.state_record import (
     BUSY_WAIT_SECONDS,
     COMBINED,
     COORDINATOR,
@@ -26,8 +26,8 @@ from contracts.state_record import (
     FailingCheck,
     GatewayState,
 )
-from sluicemq.kafka.timeouts import SLOW_SECONDS
-from telemetry.integrations import FILTER
+from sluicemq.kafka_config.timeouts import SLOW_SECONDS
+from sluicemq.telemetry.integrations import FILTER
 
 _UNANSWERED = 10
 """More unanswered probes than this mean that the router has stalled (`coordinator.publishing.prober`)."""

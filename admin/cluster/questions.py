@@ -8,16 +8,16 @@ from functools import partial
 from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError
 from admin.cluster.states import ALIVE, StateView
-from contracts import client_activity, command_answer, hook_trial, typed_json
-from contracts.client_activity import ActivityWanted, ClientActivity
-from contracts.hook_trial import TrialResult, TrialWanted
-from contracts.kafka_topics import KafkaTopics
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import client_activity, command_answer, hook_trial, typed_json
+from sluicemq.contracts.client_activity import ActivityWanted, ClientActivity
+from sluicemq.contracts.hook_trial import TrialResult, TrialWanted
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.writing import Record, Writer
 
 _NODE_SECONDS = 5.0
 _NODE_ROUND_TRIPS = 12  # an edge's answer passes through a coordinator's transaction

@@ -2,8 +2,8 @@
 
 from admin.cluster.states import ALIVE, StateView
 from admin.formatting import size
-from contracts import quotas
-from contracts.quotas import QuotaUsage
+from sluicemq.contracts import quotas
+from sluicemq.contracts.quotas import QuotaUsage
 
 _SUBJECTS = {
     quotas.RETAINED: "retained messages",

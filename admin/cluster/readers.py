@@ -7,16 +7,16 @@ from admin.cluster.kafka import Group, KafkaObserver, Place
 from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.sinks import Sinks
 from admin.cluster.states import ALIVE, StateView
-from contracts import session_census
-from contracts.consumer_groups import (
+from sluicemq.contracts import session_census
+from sluicemq.contracts.consumer_groups import (
     forwarders_group,
     intake_group,
     schedulers_group,
     sessions_group,
     shares_group,
 )
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
 
 ROUTER = "router"
 

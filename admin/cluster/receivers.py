@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from admin.cluster.nodes import TablePartition
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, routes_of, takes
-from contracts.subscription_record import SubscriptionRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, routes_of, takes
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 
 MAX_RECEIVERS = 1_000
 """Longer lists are truncated; the total counts all receivers."""

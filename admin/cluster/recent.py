@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from admin.cluster.overview import Overview
 from admin.cluster.states import ALIVE, StateView
 from admin.errors import KafkaUnavailableError
-from contracts.state_record import COORDINATOR, Rates
+from sluicemq.contracts.state_record import COORDINATOR, Rates
 
 WINDOW_MS = 15 * 60_000
 INTERVAL_SECONDS = 5.0

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from admin.cluster.states import ALIVE, UNRESPONSIVE, StateView
-from contracts.state_record import FailingCheck
+from sluicemq.contracts.state_record import FailingCheck
 
 SUPERSEDED = "superseded"
 """The state of a router whose last report claims the role that another has taken since."""

@@ -10,8 +10,8 @@ from admin.clients.outcomes import recorded
 from admin.errors import KafkaUnavailableError
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
 from admin.traces import Trace
-from contracts.trace_record import MAX_TRACES
-from kafkaio import KafkaException
+from sluicemq.contracts.trace_record import MAX_TRACES
+from sluicemq.kafka_io import KafkaException
 
 MAX_MESSAGES = 100
 """Kept per trace, newest last."""

@@ -3,12 +3,12 @@
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from contracts.kafka_topics import KafkaTopics
-from stores import StoreError, open_store
-from stores.historical import StatisticsStore
-from stores.messages import MessageStore
-from stores.port import Store
-from stores.store_id import IdentifiedStore
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.stores import StoreError, open_store
+from sluicemq.stores.historical import StatisticsStore
+from sluicemq.stores.messages import MessageStore
+from sluicemq.stores.port import Store
+from sluicemq.stores.store_id import IdentifiedStore
 
 Positions = Callable[[Iterable[int]], dict[int, int | None]]
 """Partitions → the next offset of each; None if nothing is stored."""

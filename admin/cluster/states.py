@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import Protocol, override
 
 from admin.errors import KafkaUnavailableError
-from contracts import state_record, tenant_record
-from contracts.cluster_settings import KEY_PREFIX, RecordedSettings
-from contracts.state_record import (
+from sluicemq.contracts import state_record, tenant_record
+from sluicemq.contracts.cluster_settings import KEY_PREFIX, RecordedSettings
+from sluicemq.contracts.state_record import (
     ComponentState,
     GatewayState,
     IntegrationState,
@@ -17,14 +17,14 @@ from contracts.state_record import (
     SinkState,
     unresponsive_after,
 )
-from contracts.tenant_record import TenantRecords
-from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
-from kafkaio.batches import Batch, last_per_key, offset_of
-from kafkaio.offsets import Offsets
-from kafkaio.reader import LogReader
-from kafkaio.writing import Writer
+from sluicemq.contracts.tenant_record import TenantRecords
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.timeouts import START_SECONDS, round_trip
+from sluicemq.kafka_config.timeouts import START_SECONDS, round_trip
+from sluicemq.kafka_io import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import Batch, last_per_key, offset_of
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.reader import LogReader
+from sluicemq.kafka_io.writing import Writer
 
 ALIVE, UNRESPONSIVE, STOPPED = "living", "silent", "stopped"
 """The values are part of the HTTP API."""

@@ -5,15 +5,15 @@ from dataclasses import dataclass
 
 from admin.cluster.kafka import KafkaObserver
 from admin.kafka_topics import Difference, compare
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.record_sizes import (
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
     sized_for,
 )
-from contracts.state_record import EDGE
-from kafkaio.topics import configured_overrides
+from sluicemq.contracts.state_record import EDGE
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+from sluicemq.kafka_io.topics import configured_overrides
 
 
 @dataclass(frozen=True)

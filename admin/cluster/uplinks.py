@@ -2,15 +2,15 @@
 
 from contextlib import suppress
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link import envelope
-from contracts.link.spooled import SPOOLED
-from kafkaio import Kafka
-from kafkaio.edge_records import StoredEdge
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link import envelope
+from sluicemq.contracts.link.spooled import SPOOLED
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.edge_records import StoredEdge
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
 
 
 def unforwarded_records(kafka: Kafka, topics: KafkaTopics, node: str, edge: StoredEdge | None) -> int:

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 
 
 @dataclass(frozen=True)

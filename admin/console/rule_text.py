@@ -1,7 +1,7 @@
 """Access rules as the console shows them: without the markers of their stored form."""
 
 from admin.console.listing import Cell
-from identity.filter_rules import DENY, WITHHOLD, split_rule
+from sluicemq.identity.filter_rules import DENY, WITHHOLD, split_rule
 
 _MAX_ALLOWED = 5
 

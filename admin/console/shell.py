@@ -15,7 +15,7 @@ from admin.console.navigation import MENU
 from admin.console.static_files import static_text
 from admin.console.view import HOME, View, login_address, sentence
 from admin.console.widgets import heading, notice
-from telemetry.version import installed_version
+from sluicemq.telemetry.version import installed_version
 
 Build = Callable[[View], Awaitable[None]]
 

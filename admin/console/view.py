@@ -9,7 +9,7 @@ from nicegui import ui
 
 from admin.api.caller import COOKIE
 from admin.console.calls import ApiError, Calls, Session
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 
 HOME = "/console"
 LOGIN = f"{HOME}/login"

@@ -11,10 +11,10 @@ from admin.demo.readings import TOPICS, Reading
 from admin.demo.roaming import PublishCounter, RoamingClient, Stage
 from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause
 from admin.stack.gateway import MqttAddress
-from contracts.state_record import percentile
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.contracts.state_record import percentile
 from sluicemq.formats.topics import matches
 
 FILTERS = (TOPICS[0], "weather/+/temperature", "weather/#")

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 from admin.errors import AdminError
 from admin.kafka_topics import topic_administration
-from kafkaio import KafkaConnection
+from sluicemq.kafka_io import KafkaConnection
 
 
 def random_prefix(stem: str) -> str:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from contracts.state_record import percentile
+from sluicemq.contracts.state_record import percentile
 from sluicemq.formats.topics import matches
 
 

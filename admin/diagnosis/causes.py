@@ -7,13 +7,13 @@ from typing import Literal, NamedTuple
 from admin.diagnosis.logins import login_notes, login_refusal
 from admin.diagnosis.near_misses import nearest_miss
 from admin.formatting import ago, counted, first_few
-from contracts.client_activity import SUBSCRIBE, ClientActivity, Traffic
-from contracts.hook_trial import TrialResult
-from contracts.session_record import CONNECTED, SessionRecord
-from contracts.subscription_record import SubscriptionRecord
-from identity.rules import plain_filter
+from sluicemq.contracts.client_activity import SUBSCRIBE, ClientActivity, Traffic
+from sluicemq.contracts.hook_trial import TrialResult
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import is_exclusive, matches
+from sluicemq.identity.rules import plain_filter
 
 Outcome = Literal["yes", "later", "maybe", "no"]
 

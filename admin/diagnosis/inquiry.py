@@ -8,12 +8,12 @@ from admin.clients.view import ClusterView
 from admin.cluster.cluster import ObservedCluster
 from admin.cluster.states import ALIVE, StateView
 from admin.diagnosis.causes import Explanation, Facts, Question, explain, routed_topic
-from contracts.client_drops import ClientDrops, shortened
-from contracts.hook_trial import TrialResult, TrialWanted
-from contracts.session_event import APPLICATION
-from contracts.session_record import CONNECTED, SessionRecord
-from contracts.state_record import SESSION_SINK, SinkState
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.client_drops import ClientDrops, shortened
+from sluicemq.contracts.hook_trial import TrialResult, TrialWanted
+from sluicemq.contracts.session_event import APPLICATION
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord
+from sluicemq.contracts.state_record import SESSION_SINK, SinkState
+from sluicemq.contracts.wall_clock import epoch_ms
 
 _MOST_LISTED = 100  # similar ids, and members of a group
 

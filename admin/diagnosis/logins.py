@@ -1,7 +1,7 @@
 """Says in words who else has tried a session's client id, and who may have the session next."""
 
 from admin.formatting import ago
-from contracts.session_record import SessionRecord
+from sluicemq.contracts.session_record import SessionRecord
 
 
 def login_notes(session: SessionRecord, now_ms: int) -> list[str]:

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from admin.errors import AdminError
 from admin.integrations.kafka_check import check_kafka
-from configuration.integrations.file import Integrations
 from edge.integrations.integration import Integration
-from kafkaio import KafkaConnection
+from sluicemq.configuration.integrations.file import Integrations
+from sluicemq.kafka_io import KafkaConnection
 
 
 @dataclass(frozen=True)

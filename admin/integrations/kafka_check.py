@@ -1,11 +1,11 @@
 """Tries a Kafka integration's connection and topic, without Spark."""
 
 from admin.errors import AdminError
-from configuration.integrations.kafka import FromKafka, ToKafka
-from kafkaio.integration_topic import IntegrationTopic
+from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka.connection import KafkaConnection
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka_config.connection import KafkaConnection
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io.integration_topic import IntegrationTopic
 
 
 def check_kafka(table: ToKafka | FromKafka, own: KafkaConnection, prefix: str = DEFAULT_PREFIX) -> str:

@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Callable
 from contextlib import AsyncExitStack
 
-from configuration.cluster_settings import client_type_settings
 from coordinator.config import CoordinatorConfig
 from coordinator.coordinator import Coordinator
 from coordinator.local_link import LocalLink
@@ -12,7 +11,8 @@ from edge.gateway.context import EdgeContext
 from edge.gateway.gateway import Edge
 from edge.gateway.link.downlinks import open_downlinks, skip_to_ends
 from edge.gateway.settings.config import GatewayConfig
-from telemetry.node.indicators import Indicators
+from sluicemq.configuration.cluster_settings import client_type_settings
+from sluicemq.telemetry.node.indicators import Indicators
 
 
 class Gateway:

@@ -12,7 +12,6 @@ from contextlib import AsyncExitStack, suppress
 
 import uvloop
 
-from contracts.state_record import COORDINATOR, EDGE
 from coordinator.config import CoordinatorConfig
 from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.listeners.listeners import Listeners
@@ -20,9 +19,10 @@ from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.remote_edge import RemoteEdge, create_edge
 from edge.gateway.sessions.drain import Drain
 from edge.gateway.settings.config import GatewayConfig
-from telemetry.background import crash, exiting_on_failure, watched
-from telemetry.node.indicators import Indicators
-from telemetry.node.observed import Observed
+from sluicemq.contracts.state_record import COORDINATOR, EDGE
+from sluicemq.telemetry.background import crash, exiting_on_failure, watched
+from sluicemq.telemetry.node.indicators import Indicators
+from sluicemq.telemetry.node.observed import Observed
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from admin.errors import UsageError
 from admin.stack.child_call import call_in_child
 from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
-from telemetry.addresses import address_text
+from sluicemq.telemetry.addresses import address_text
 
 STARTED = "LISTENING"
 """Printed, followed by JSON, when the server accepts connections."""
@@ -69,9 +69,9 @@ def administration_at(host: str, port: int, database: str) -> Administration:
 
 
 def _has_users(url: str) -> bool:
-    from identity.database import open_database
-    from identity.errors import IdentityError
-    from identity.users import Users
+    from sluicemq.identity.database import open_database
+    from sluicemq.identity.errors import IdentityError
+    from sluicemq.identity.users import Users
 
     try:
         with closing(open_database(url)) as database:

@@ -10,8 +10,8 @@ from pathlib import Path
 from admin.errors import AdminError
 from admin.formatting import size
 from admin.stack.data_folder import DataFolder
-from contracts.topic_overrides import RETENTION, TopicOverrides, holds_messages
-from telemetry.disk_reserve import reserve_bytes
+from sluicemq.contracts.topic_overrides import RETENTION, TopicOverrides, holds_messages
+from sluicemq.telemetry.disk_reserve import reserve_bytes
 
 START_BYTES = 32 << 20
 """Spark's scratch space takes most of it."""

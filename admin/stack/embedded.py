@@ -36,15 +36,15 @@ from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import OrderingRules
-from contracts.record_format import Sharing
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import KafkaConnection
-from kafkaio.topics import configured_overrides
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_VARIABLE
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.topics import configured_overrides
+from sluicemq.telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_VARIABLE
 
 _READY_MILESTONES = {
     "kafka": kafka.STARTED,
@@ -137,7 +137,7 @@ class StackOptions:
     Each costs CPU, so `devices` does not raise it.
     """
     disk_reserve: int = field(default=0, kw_only=True)
-    """MiB to keep free on the data folder's disk (`telemetry.disk_reserve`)."""
+    """MiB to keep free on the data folder's disk (`sluicemq.telemetry.disk_reserve`)."""
     integrations: Path | None = None
     """An integrations file. The stack is ready once each integration has made its first attempt."""
     always_runs_kafka_integrations: bool = field(default=False, kw_only=True)

@@ -8,7 +8,7 @@ from admin.growing import await_preconditions, grow
 from admin.stack.data_folder import KAFKA_FOLDER
 from admin.stack.embedded import StackOptions, embedded_stack
 from admin.stack.kafka import stored_partitions
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _SECONDS_TO_CATCH_UP = 600.0
 _BATCH_SECONDS = 5  # the router stores its position so often

@@ -7,8 +7,8 @@ from contextlib import closing, contextmanager
 
 from admin.cluster.problems import Problem, problems, security_problems
 from admin.cluster.states import StateReader
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import Kafka
 
 SETTLE_SECONDS = 7.0
 """Longer than the components' reporting interval, so that a record of an earlier run is no problem."""

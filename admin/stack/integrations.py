@@ -15,14 +15,14 @@ from admin.stack.ports import LOOPBACK
 from admin.stack.spark_submit import submit_environment
 from admin.stack.stack_kafka import StackKafka
 from admin.stack.supervisor import Part
-from configuration.errors import ConfigurationError
-from configuration.integrations.bridge import BrokerUrl
-from configuration.integrations.file import read_integrations
-from configuration.integrations.values import Secret, Table
-from configuration.sections.listeners import ListenerSection
-from contracts.state_record import IntegrationState, integration_key
-from kafkaio.settings_log import SettingsLog
-from kafkaio.writing import Writer
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.integrations.bridge import BrokerUrl
+from sluicemq.configuration.integrations.file import read_integrations
+from sluicemq.configuration.integrations.values import Secret, Table
+from sluicemq.configuration.sections.listeners import ListenerSection
+from sluicemq.contracts.state_record import IntegrationState, integration_key
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.writing import Writer
 
 WORKER, KAFKA_JOB = "integrations", "kafka-integrations"
 """The parts' names."""

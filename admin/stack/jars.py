@@ -21,8 +21,8 @@ from pathlib import Path
 
 from admin.errors import AdminError, UsageError, exit_status_of
 from admin.stack.java import find_java
-from sluicemq.kafka.connection import KafkaConnection
-from sluicemq.kafka.security import AwsIamLogin
+from sluicemq.kafka_config.connection import KafkaConnection
+from sluicemq.kafka_config.security import AwsIamLogin
 
 DESCRIPTION = Path(__file__).with_name("ivy.xml")
 _DELTA_DESCRIPTION = Path(__file__).with_name("ivy-delta.xml")

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part
-from telemetry.addresses import http_url
-from telemetry.settings import LISTEN_VARIABLE
+from sluicemq.telemetry.addresses import http_url
+from sluicemq.telemetry.settings import LISTEN_VARIABLE
 
 
 class MetricsPorts:

@@ -16,11 +16,11 @@ from admin.stack.java import LEAN_MEMORY
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.spark_submit import ROUTER_JIT, submit_command, submit_environment
 from admin.stack.supervisor import Part
-from configuration.sources import FILE_VARIABLE
-from contracts.kafka_topics import KafkaTopics
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import KafkaConnection
-from sluicemq.kafka.connection import CONFIG_VARIABLE
+from sluicemq.configuration.sources import FILE_VARIABLE
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+from sluicemq.kafka_io import KafkaConnection
 
 STARTED = "ROUTER STARTED"
 """The mark that the job prints when it routes or is ready as a standby."""

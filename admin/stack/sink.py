@@ -91,9 +91,9 @@ def check_stores(store: str | None, message_store: str | None, statistics_store:
 
 
 def _open_stores(store: str | None, message_store: str | None, statistics_store: str | None) -> None:
-    from stores import StoreError, open_store
-    from stores.historical import StatisticsStore
-    from stores.messages import MessageStore
+    from sluicemq.stores import StoreError, open_store
+    from sluicemq.stores.historical import StatisticsStore
+    from sluicemq.stores.messages import MessageStore
 
     try:
         if store:

@@ -3,12 +3,12 @@
 import logging
 
 from admin.stack.sink import Sinks
-from contracts import state_record
-from contracts.record_format import NEWEST_FORMAT
-from contracts.state_record import SinkState
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException
-from kafkaio.writing import Writer
+from sluicemq.contracts import state_record
+from sluicemq.contracts.record_format import NEWEST_FORMAT
+from sluicemq.contracts.state_record import SinkState
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.writing import Writer
 
 _INTERVAL_SECONDS = 30.0
 """Readers allow three intervals, so a sink has 90 s to start."""

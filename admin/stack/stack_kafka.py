@@ -13,20 +13,20 @@ from admin.stack.supervisor import Part
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_marker_retention, shared_topics
 from admin.topic_ordering import establish_rules
 from admin.topic_repair import apply_settings, retention_effects
-from contracts.kafka_topics import COMPRESSION, KafkaTopics
-from contracts.ordering import OrderingRules
-from contracts.record_sizes import (
+from sluicemq.contracts.kafka_topics import COMPRESSION, KafkaTopics
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.contracts.record_sizes import (
     RECORD_LIMIT,
     SEGMENT_LIMIT,
     required_record_bytes,
 )
-from contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION, SEGMENT_AGE, TopicOverrides
-from kafkaio import KafkaConnection
-from kafkaio.preflight import check_access
-from kafkaio.record_limits import check_packet_limit
-from kafkaio.topics import check_cleanup_policies, topics_command
+from sluicemq.contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION, SEGMENT_AGE, TopicOverrides
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES
-from sluicemq.kafka.connection import CONFIG_VARIABLE
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.record_limits import check_packet_limit
+from sluicemq.kafka_io.topics import check_cleanup_policies, topics_command
 
 
 @dataclass(frozen=True)

@@ -9,18 +9,18 @@ from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.stack.data_folder import DataFolder
 from admin.stack.stack_kafka import StackKafka
-from configuration.catalog import SETTINGS
-from configuration.cluster_settings import CLIENT_TYPES, parse_client_type
-from configuration.model import upper_case_environment
-from contracts.cluster_settings import STORE, RecordedSetting
-from contracts.record_format import NEWEST_FORMAT, Sharing, format_in, newest_format, sharing_in
-from contracts.state_record import GatewayState, unresponsive_after
-from contracts.wall_clock import epoch_ms
-from kafkaio.agreement import Agreement
-from kafkaio.settings_log import SettingsLog
-from sluicemq.kafka.errors import SettingsConflictError
-from stores import StoreError, open_store
-from stores.store_id import IdentifiedStore
+from sluicemq.configuration.catalog import SETTINGS
+from sluicemq.configuration.cluster_settings import CLIENT_TYPES, parse_client_type
+from sluicemq.configuration.model import upper_case_environment
+from sluicemq.contracts.cluster_settings import STORE, RecordedSetting
+from sluicemq.contracts.record_format import NEWEST_FORMAT, Sharing, format_in, newest_format, sharing_in
+from sluicemq.contracts.state_record import GatewayState, unresponsive_after
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_config.errors import SettingsConflictError
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.stores import StoreError, open_store
+from sluicemq.stores.store_id import IdentifiedStore
 
 _AUTHOR = "`sluicemq up` in "
 

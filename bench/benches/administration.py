@@ -9,7 +9,7 @@ from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
 from bench.processes import CpuMeter, resident_bytes
 from bench.statistics import percentile
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _TOPICS = KafkaTopics("bench-administration")
 _REQUESTS = 100

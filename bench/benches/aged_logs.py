@@ -13,13 +13,13 @@ from bench.load import packets
 from bench.load.client import Client, open_client
 from bench.stacks import KafkaAlone, kafka_alone
 from bench.statistics import median
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.routed_record import ROUTED_HEADERS, encode_id
-from kafkaio import Kafka
-from kafkaio.offsets import first_ends
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.routed_record import ROUTED_HEADERS, encode_id
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.offsets import first_ends
+from sluicemq.kafka_io.topics import create_topics
 
 _TARGET = at_most(15.0)
 _TOPIC, _PAYLOAD = "jobs", b"job"

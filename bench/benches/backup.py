@@ -13,9 +13,9 @@ from admin.stack.kafka import running_kafka
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
 from bench.processes import resident_bytes
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.session_event import Subscription
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 _EACH = 10

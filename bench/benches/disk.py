@@ -15,11 +15,11 @@ from bench.environment import Environment
 from bench.figures import Figure, Result
 from bench.load.churn import answer
 from bench.processes import tree_cpu_seconds
-from contracts.topic_overrides import holds_messages
 from edge.client import Client
 from edge.mqtt.packets import Connect, Subscription
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio import KafkaConnection
+from sluicemq.contracts.topic_overrides import holds_messages
+from sluicemq.kafka_io import KafkaConnection
 
 _PATHS = {
     "clean": "clean session",

@@ -18,11 +18,11 @@ from bench.figures import Figure, Result, at_most
 from bench.processes import resident_bytes
 from bench.routes import NODE, mixed_filters, write_routes
 from bench.statistics import median
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord, encode_headers
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord, encode_headers
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka_io.topics import create_topics
 
 _EMPTY, _FULL = "empty", "full"
 """Topic prefixes of two clusters on one broker, each with a coordinator and no router."""

@@ -16,7 +16,7 @@ from bench.processes import tree_cpu_seconds
 from bench.relay import KafkaRelay
 from bench.statistics import percentile
 from bench.uplink_writers import UplinkWriters
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _FEW, _MANY = 3, 300
 _RATE = 300  # messages a second in total: the next batch always has some waiting

@@ -24,7 +24,7 @@ from bench.statistics import median, percentile
 from edge.client import Client
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.offsets import Offsets
+from sluicemq.kafka_io.offsets import Offsets
 
 _SOME, _MANY = 500, 2_000
 _REAL_EDGES = 3

@@ -8,14 +8,14 @@ from bench.figures import Figure, Result
 from bench.processes import CpuMeter, proportional_bytes, tree
 from bench.stacks import SinkStack, sink_stack
 from bench.store_watch import StoreWatch
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.persisted_record import encode_key
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.routed_record import TOPIC, encode_id
-from kafkaio.clients import new_producer
-from kafkaio.producing import produce_blocking
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import encode_key
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.routed_record import TOPIC, encode_id
 from sluicemq.formats.headers import FILTER, ID, Headers
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.producing import produce_blocking
 
 _EACH = 10
 _PAYLOAD = 256

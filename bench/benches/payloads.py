@@ -16,11 +16,11 @@ from bench.figures import Bars, Figure, Result, at_most
 from bench.payloads_job import CASES, OTHER_CASE, PEER, QUOTED, SPARKPLUG
 from bench.stacks import PARTITIONS
 from bench.statistics import median
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.publish_record import PublishRecord, encode_headers
-from kafkaio.clients import new_producer
-from kafkaio.producing import produce_blocking
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.producing import produce_blocking
 
 _GOAL = 2
 """The most time, as a multiple of the peer's."""

@@ -20,10 +20,10 @@ from bench.router_job import COPY_NODE, NODES
 from bench.routes import write_routes
 from bench.stacks import PARTITIONS, spark_command
 from bench.statistics import median
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord, encode_headers
-from kafkaio.clients import new_producer
-from kafkaio.producing import produce_blocking
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.producing import produce_blocking
 
 _SMALL = 1_000
 _MEMORY = "2g"

@@ -20,7 +20,7 @@ from bench.load.steady import SteadyTraffic
 from bench.processes import tree_cpu_seconds
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from bench.stacks import PARTITIONS, kafka_alone, with_memory
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _LARGE_ROUTER_MEMORY = "2g"
 _PEER = "one router"

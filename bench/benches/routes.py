@@ -26,7 +26,7 @@ from bench.routed_stream import FILTER, RoutedStream
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from bench.stacks import PARTITIONS, with_memory
 from bench.statistics import Rollover, Sample, around, median
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _MIB = 2**20
 _SECONDS_TO_ROUTE = 420.0

@@ -21,10 +21,10 @@ from bench.figures import Figure, Result, at_least, at_most
 from bench.load.ingest import IngestLoad, connected_publishers
 from bench.processes import resident_bytes
 from bench.relay import KafkaRelay
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.topics import create_topics
 
 _TOPICS = KafkaTopics()
 _COORDINATOR = "coordinator"

@@ -21,7 +21,7 @@ from bench.chaos.verdict.subscriptions import share_members
 from bench.relay import KafkaRelay
 from edge.client import Client
 from edge.mqtt.packets import Subscription
-from kafkaio import KafkaConnection
+from sluicemq.kafka_io import KafkaConnection
 
 _FOLDER = "backup"
 _CONGESTED_PAUSE = 3.0

@@ -8,13 +8,13 @@ from contextlib import closing, suppress
 from admin.stack.embedded import Stack
 from bench.chaos.history import DropCounts
 from bench.chaos.timeline import Timeline
-from contracts.state_record import ComponentState, GatewayState, RouterState, SinkState, decode
-from kafkaio import KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts.state_record import ComponentState, GatewayState, RouterState, SinkState, decode
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from stores import StoreError, open_store
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.stores import StoreError, open_store
 
 _INTERVAL = 2.0
 _TIMEOUT = 5.0  # seconds; a reading that a fault holds up is left out

@@ -7,7 +7,7 @@ import math
 from collections.abc import Container
 from dataclasses import dataclass, field
 
-from contracts.presence_record import PresenceChange
+from sluicemq.contracts.presence_record import PresenceChange
 
 NEVER = math.inf
 """The time of what has not happened."""

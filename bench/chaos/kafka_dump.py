@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.chaos.timeline import clock_time
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
 
 
 def dump_kafka(kafka: Kafka, folder: Path, report: Callable[[str], None]) -> None:

@@ -6,9 +6,9 @@ from itertools import count, islice, product
 from random import Random
 
 from bench.chaos.history import Limits, Node
-from contracts.partitioner import partition_of
-from contracts.record_format import Sharing
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.record_format import Sharing
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.formats.topics import parse_share
 

@@ -10,12 +10,12 @@ from bench.chaos.context import RunContext
 from bench.chaos.history import NEVER, Change, Connection, Message, PresenceArrival
 from bench.chaos.plan import PresencePlan, PublisherPlan, SubscriberPlan
 from bench.chaos.roamer import Roamer
-from contracts.presence_record import PresenceChange, topic_of
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.inflight import Delivery
 from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
+from sluicemq.contracts.presence_record import PresenceChange, topic_of
 from sluicemq.formats.topics import is_exclusive
 
 _BURST = 2

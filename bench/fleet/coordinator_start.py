@@ -12,11 +12,11 @@ from admin.stack.supervisor import Supervisor
 from bench.fleet.phases import FLEET
 from bench.fleet.stored import NODES, TOPICS, StoredFleet, create_topics
 from bench.processes import resident_bytes, tree_cpu_seconds
-from contracts import state_record
-from contracts.state_record import GatewayState, RouterSeen
-from contracts.wall_clock import epoch_ms
-from kafkaio.clients import new_producer
-from kafkaio.offsets import Offsets
+from sluicemq.contracts import state_record
+from sluicemq.contracts.state_record import GatewayState, RouterSeen
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.offsets import Offsets
 
 _NODE = "coordinator1"
 

@@ -24,10 +24,10 @@ from bench.fleet.stored import TOPICS, store_fleet
 from bench.fleet.waiting import until
 from bench.processes import resident_bytes, tree_resident_bytes
 from bench.router_metrics import router_metrics
-from contracts.state_record import SinkState
-from kafkaio import KafkaException
-from kafkaio.settings_log import SettingsLog
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.contracts.state_record import SinkState
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 _SAMPLE = 200
 _DROPS_SECONDS = 5.0

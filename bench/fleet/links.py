@@ -11,7 +11,7 @@ from functools import cached_property, partial
 from bench.fleet import websocket
 from bench.fleet.options import Transport
 from bench.load.client import Client
-from configuration.tls import client_context
+from sluicemq.configuration.tls import client_context
 
 _RECORD_BYTES = 16_384
 HOST = "127.0.0.1"

@@ -7,18 +7,18 @@ from admin.kafka_topics import topic_administration
 from admin.stack.kafka import running_kafka
 from admin.topic_audit import shared_topics
 from bench.load.process import LoadError
-from contracts import retained_record, session_record, subscription_record
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.partitioner import partition_of
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import DEVICE, NEVER, Subscription
-from contracts.session_record import OFFLINE, SessionRecord
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
-from contracts.wall_clock import epoch_ms
-from kafkaio.clients import new_producer
-from kafkaio.topics import partition_counts
+from sluicemq.contracts import retained_record, session_record, subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import DEVICE, NEVER, Subscription
+from sluicemq.contracts.session_record import OFFLINE, SessionRecord
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import Headers
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.topics import partition_counts
 
 NODES = ("gw1", "gw2")
 """Where they were last connected, in turn."""

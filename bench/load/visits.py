@@ -12,7 +12,7 @@ from bench.load.client import Client
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter
 from bench.statistics import percentile
-from configuration.tls import client_context
+from sluicemq.configuration.tls import client_context
 
 _SOURCES = 16
 """Loopback addresses to connect from: each has some 28,000 ports, which a closed connection holds for a minute."""

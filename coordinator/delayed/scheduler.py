@@ -9,23 +9,23 @@ from collections.abc import Callable, Collection
 from itertools import islice
 from typing import override
 
-from contracts import delayed_record, publish_record
-from contracts.consumer_groups import schedulers_group
-from contracts.link.port import InboundMessage, Result
-from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
 from coordinator.delayed.timer_queue import TimerQueue
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.records import Prepared
-from kafkaio import Message, TopicPartition
-from kafkaio.batches import last_per_key
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
-from kafkaio.groups.worker import GroupWorker
-from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of, record_headers, size_of
-from kafkaio.transactions import Transaction
+from sluicemq.contracts import delayed_record, publish_record
+from sluicemq.contracts.consumer_groups import schedulers_group
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Message, TopicPartition
+from sluicemq.kafka_io.batches import last_per_key
+from sluicemq.kafka_io.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
+from sluicemq.kafka_io.groups.worker import GroupWorker
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import position_of, record_headers, size_of
+from sluicemq.kafka_io.transactions import Transaction
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ A message costs its key and a few numbers here, whatever its size: it is read ag
 import heapq
 from collections.abc import Iterator
 
-from contracts.deadlines import drop_outdated
+from sluicemq.contracts.deadlines import drop_outdated
 
 RETRY_MS = 1_000
 """How long postponed messages wait; pending routes are pruned that often."""

@@ -4,17 +4,17 @@ import asyncio
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
 from coordinator.forwarding.introductions import Introductions
 from coordinator.services import Answer, Peer, Services
-from kafkaio import Kafka, KafkaException
-from kafkaio.gaps import report_gap
-from kafkaio.offsets import Offsets
-from kafkaio.topics import create_topics
-from sluicemq.kafka.errors import KafkaIOError
-from telemetry.background import watched
-from telemetry.counters import Counters
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.gaps import report_gap
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.telemetry.background import watched
+from sluicemq.telemetry.counters import Counters
 
 _BATCH = 500  # topics in one request
 _EXISTING = 1.0  # seconds before a topic without an end offset is suspected to be deleted

@@ -16,14 +16,14 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 from pyroaring import BitMap64
 
-from contracts.client_offsets import advance_offsets
-from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
-from contracts.link.pages import PageWriter
-from contracts.persisted_record import Event, EventKind, Message, memory_of
-from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
-from contracts.wall_clock import epoch_ms
 from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
 from coordinator.forwarding.deferred import Deferred, Entry, ListQueue
+from sluicemq.contracts.client_offsets import advance_offsets
+from sluicemq.contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
+from sluicemq.contracts.link.pages import PageWriter
+from sluicemq.contracts.persisted_record import Event, EventKind, Message, memory_of
+from sluicemq.contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
+from sluicemq.contracts.wall_clock import epoch_ms
 
 _OFFSET_BYTES = 10
 _LATE_MS = 1_000  # half of the time for which a CONNACK waits for the forwarder

@@ -9,11 +9,11 @@ from typing import Annotated
 import msgspec
 from pyroaring import BitMap64
 
-from contracts import persisted_record
-from contracts.persisted_log import is_shared
-from contracts.persisted_record import Event, EventKind, Message, encode_key
+from sluicemq.contracts import persisted_record
+from sluicemq.contracts.persisted_log import is_shared
+from sluicemq.contracts.persisted_record import Event, EventKind, Message, encode_key
 from sluicemq.formats.errors import RecordError
-from stores.port import ClientBacklog, StoredMessage
+from sluicemq.stores.port import ClientBacklog, StoredMessage
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ class Backlog:
         self.received = set(stored.received)
         """The offsets that need only a PUBREL."""
         self.deduplication: dict[int, int] = {}
-        """Set by the reader of the log (`contracts.client_offsets`)."""
+        """Set by the reader of the log (`sluicemq.contracts.client_offsets`)."""
         self.is_cleared = False
         """Whether the store's part belonged to a session that has ended."""
 

@@ -7,15 +7,15 @@ from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
-from contracts.overflow import Overflow
-from contracts.partitioner import partition_of
-from contracts.persisted_log import has_offset, is_shared
-from contracts.persisted_record import Message, encode_key
 from coordinator.forwarding import searches
 from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
-from kafkaio import KafkaError, KafkaException
-from stores.port import PAGE_BYTES, ClientBacklog, Store
+from sluicemq.contracts.overflow import Overflow
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_log import has_offset, is_shared
+from sluicemq.contracts.persisted_record import Message, encode_key
+from sluicemq.kafka_io import KafkaError, KafkaException
+from sluicemq.stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _OFFSET_BYTES = 24  # in the three lists of a queue
 _PER_READ = 32  # keys in one request, during which Redis serves nobody else

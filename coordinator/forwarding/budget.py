@@ -2,8 +2,8 @@
 
 import asyncio
 
-from contracts.read_ahead import ReadAheadBudget
 from coordinator.forwarding.attachment import Attachment
+from sluicemq.contracts.read_ahead import ReadAheadBudget
 
 _PAUSE, _MOST_PAUSES = 0.02, 25  # seconds; a node that takes no pages must not stop the others' reads (I14)
 

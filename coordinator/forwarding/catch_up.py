@@ -12,9 +12,9 @@ from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.ranges import OffsetRangeReader
-from kafkaio import KafkaException
-from sluicemq.kafka.errors import KafkaIOError
-from telemetry.background import watched
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.telemetry.background import watched
 
 log = logging.getLogger(__name__)
 

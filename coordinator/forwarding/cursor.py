@@ -6,18 +6,18 @@ from collections.abc import Container, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from contracts import persisted_record, probe_record
-from contracts.client_offsets import client_offsets
-from contracts.persisted_log import Position, Repeats
-from contracts.persisted_record import Event, Message, clients_of
-from contracts.routed_record import decode_route
-from contracts.shared_record import SOURCES
 from coordinator.forwarding.recent_records import Broadcast, RecentRecords
-from kafkaio import Message as KafkaMessage
-from kafkaio.batches import offset_of
-from kafkaio.records import record_headers
+from sluicemq.contracts import persisted_record, probe_record
+from sluicemq.contracts.client_offsets import client_offsets
+from sluicemq.contracts.persisted_log import Position, Repeats
+from sluicemq.contracts.persisted_record import Event, Message, clients_of
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.shared_record import SOURCES
 from sluicemq.formats.errors import RecordError
-from telemetry.counters import Counters
+from sluicemq.kafka_io import Message as KafkaMessage
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ class Tail(NamedTuple):
 
     records: list[Message | Event]
     deduplication: dict[int, int]
-    """Its deduplication state after them (`contracts.client_offsets`)."""
+    """Its deduplication state after them (`sluicemq.contracts.client_offsets`)."""
 
 
 class PersistedLogCursor:

@@ -6,8 +6,8 @@ its turn in a page, and a further message for the same list is appended once for
 
 from dataclasses import dataclass, field
 
-from contracts.persisted_record import Message
 from coordinator.forwarding.recent_records import CLIENT_BYTES, Broadcast
+from sluicemq.contracts.persisted_record import Message
 
 MAX_BYTES = 4 << 20
 """For a partition, outside the budget. Above it, attachments take their messages at once."""

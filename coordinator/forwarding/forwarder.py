@@ -7,9 +7,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from contracts.attachment_record import StreamUpdate
-from contracts.persisted_log import Position
-from contracts.persisted_record import LIST_SEPARATOR
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding import recent_records
 from coordinator.forwarding.budget import QueueBudget
@@ -18,12 +15,15 @@ from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.subscriptions.groups import ShareGroups
-from kafkaio import KafkaException, Message, TopicPartition
-from kafkaio.batches import Batch, offset_of
-from kafkaio.reader import Change, LogReader
+from sluicemq.contracts.attachment_record import StreamUpdate
+from sluicemq.contracts.persisted_log import Position
+from sluicemq.contracts.persisted_record import LIST_SEPARATOR
 from sluicemq.formats.headers import Headers
-from sluicemq.kafka.errors import OffsetsRewoundError
-from stores.port import Store
+from sluicemq.kafka_config.errors import OffsetsRewoundError
+from sluicemq.kafka_io import KafkaException, Message, TopicPartition
+from sluicemq.kafka_io.batches import Batch, offset_of
+from sluicemq.kafka_io.reader import Change, LogReader
+from sluicemq.stores.port import Store
 
 _TICK = 0.5  # seconds between checks of the streams' timers
 _STEP_CLIENTS = 500  # a few milliseconds

@@ -7,20 +7,20 @@ from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import override
 
-from contracts.attachment_record import AttachmentRecord, StreamUpdate
-from contracts.consumer_groups import forwarders_group
-from contracts.link import messages
-from contracts.persisted_log import Position, Repeats
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.forwarder import Forwarder, OwnershipTerm
-from kafkaio import Message
-from kafkaio.batches import offset_of
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
-from kafkaio.groups.worker import GroupWorker
+from sluicemq.contracts.attachment_record import AttachmentRecord, StreamUpdate
+from sluicemq.contracts.consumer_groups import forwarders_group
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.persisted_log import Position, Repeats
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import OffsetsRewoundError
-from stores.errors import StoreUnavailableError
-from stores.port import Store
+from sluicemq.kafka_config.errors import OffsetsRewoundError
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
+from sluicemq.kafka_io.groups.worker import GroupWorker
+from sluicemq.stores.errors import StoreUnavailableError
+from sluicemq.stores.port import Store
 
 log = logging.getLogger(__name__)
 

@@ -9,11 +9,11 @@ import threading
 from collections.abc import Iterable
 from contextlib import closing, suppress
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
-from kafkaio.drain_barrier import UNKNOWN_PER_MARKER, DrainBarrier
-from sluicemq.kafka.errors import KafkaIOError
-from telemetry.background import watched
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.drain_barrier import UNKNOWN_PER_MARKER, DrainBarrier
+from sluicemq.telemetry.background import watched
 
 _MARKER_SECONDS = 5.0
 

@@ -16,9 +16,6 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from contracts.overflow import Overflow
-from contracts.persisted_log import has_offset, is_shared
-from contracts.persisted_record import Message
 from coordinator.forwarding import searches
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlog import Backlog, Room
@@ -26,11 +23,14 @@ from coordinator.forwarding.backlogs import complete_from_log
 from coordinator.forwarding.cursor import PersistedLogCursor, Tail
 from coordinator.forwarding.overflows import Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
-from kafkaio import KafkaException
-from kafkaio.retried_batches import RetriedBatches
+from sluicemq.contracts.overflow import Overflow
+from sluicemq.contracts.persisted_log import has_offset, is_shared
+from sluicemq.contracts.persisted_record import Message
 from sluicemq.formats.headers import QOS
-from stores.errors import StoreUnavailableError
-from stores.port import PAGE_BYTES, ClientBacklog, Store
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.retried_batches import RetriedBatches
+from sluicemq.stores.errors import StoreUnavailableError
+from sluicemq.stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _BATCH = 256  # clients; the first of a reconnect storm need not wait for the last
 _PER_READ = 32  # clients in one request, during which Redis serves nobody else

@@ -3,16 +3,16 @@
 from collections.abc import Callable
 from weakref import WeakValueDictionary
 
-from contracts.attachment_record import StreamUpdate
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.link import messages
-from contracts.link.forwarding import RESET, Frame, Page
-from contracts.link.pages import PageWriter
-from contracts.shared_payloads import RecentlyUsed
 from coordinator.forwarding.stream import Stream
 from coordinator.forwarding.writer import BestEffortWriter
 from coordinator.node_topics import node_topic
 from coordinator.services import Peer, Services
+from sluicemq.contracts.attachment_record import StreamUpdate
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.forwarding import RESET, Frame, Page
+from sluicemq.contracts.link.pages import PageWriter
+from sluicemq.contracts.shared_payloads import RecentlyUsed
 
 
 class Outlets:

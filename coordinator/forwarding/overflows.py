@@ -8,17 +8,17 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
-from contracts.overflow import Overflow, OverflowMark
-from contracts.persisted_log import is_shared
-from contracts.persisted_record import EventKind, encode_event, encode_key
 from coordinator.forwarding import searches
 from coordinator.forwarding.ranges import OffsetRangeReader
-from kafkaio import KafkaException
+from sluicemq.contracts.overflow import Overflow, OverflowMark
+from sluicemq.contracts.persisted_log import is_shared
+from sluicemq.contracts.persisted_record import EventKind, encode_event, encode_key
 from sluicemq.formats.headers import Headers
-from sluicemq.kafka.errors import KafkaIOError
-from stores.errors import StoreUnavailableError
-from stores.port import Store
-from telemetry.background import watched
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.stores.errors import StoreUnavailableError
+from sluicemq.stores.port import Store
+from sluicemq.telemetry.background import watched
 
 INTERVAL = 3.0
 """Seconds between looks at the store. In this time a client's last acknowledgements reach the log."""

@@ -3,13 +3,13 @@
 import asyncio
 from collections.abc import Callable, Sequence
 
-from contracts.persisted_record import Message
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlog import decode_stored
 from coordinator.forwarding.budget import QueueBudget
-from kafkaio.retried_batches import RetriedBatches
-from stores.errors import StoreUnavailableError
-from stores.port import PAGE_BYTES, Store
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.kafka_io.retried_batches import RetriedBatches
+from sluicemq.stores.errors import StoreUnavailableError
+from sluicemq.stores.port import PAGE_BYTES, Store
 
 _BATCH = 32  # clients, as far as their pages fit into `PAGE_BYTES`
 _SMALLEST_PAGE = 64 << 10

@@ -5,8 +5,6 @@ import logging
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from contracts.attachment_record import StreamUpdate
-from contracts.link.forwarding import Attach, Command, Credit
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.catch_up import CatchUp
@@ -19,9 +17,11 @@ from coordinator.forwarding.paging import BacklogPager
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.recent_records import Broadcast
 from coordinator.forwarding.stream import Stream
-from kafkaio import Message as KafkaMessage
-from kafkaio.batching import Batcher
-from stores.port import Store
+from sluicemq.contracts.attachment_record import StreamUpdate
+from sluicemq.contracts.link.forwarding import Attach, Command, Credit
+from sluicemq.kafka_io import Message as KafkaMessage
+from sluicemq.kafka_io.batching import Batcher
+from sluicemq.stores.port import Store
 
 log = logging.getLogger(__name__)
 

@@ -6,18 +6,18 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
 from threading import Event as Flag
 
-from contracts.client_offsets import client_offsets
-from contracts.persisted_log import Position, Repeats
-from contracts.persisted_record import LIST_SEPARATOR, Event, Message, encode_key, memory_of
 from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
 from coordinator.forwarding.searches import Scan, Search
-from kafkaio import Kafka
-from kafkaio import Message as KafkaMessage
-from kafkaio.batches import offset_of
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts.client_offsets import client_offsets
+from sluicemq.contracts.persisted_log import Position, Repeats
+from sluicemq.contracts.persisted_record import LIST_SEPARATOR, Event, Message, encode_key, memory_of
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io import Message as KafkaMessage
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 
 _SCAN_BYTES = 8 << 20  # bounds the memory and the duration of one scan
 _FOLLOWED = 5_000  # records that are decoded before the caller can stop

@@ -11,7 +11,7 @@ from operator import attrgetter
 
 import msgspec
 
-from contracts.persisted_record import Event, Message, memory_of
+from sluicemq.contracts.persisted_record import Event, Message, memory_of
 
 MAX_BYTES = 16 << 20
 """For all partitions together."""

@@ -6,13 +6,13 @@ Heartbeats cost an edge no traffic. They reveal a lost request or a new forwarde
 import asyncio
 import logging
 
-from contracts.attachment_record import AttachmentRecord, StreamUpdate
-from contracts.kafka_topics import KafkaTopic
-from contracts.link import messages
-from contracts.link.forwarding import GetPersistedPartitions, PersistedPartitions, StreamRequest
 from coordinator.forwarding.forwarder import Forwarder
 from coordinator.forwarding.writer import BestEffortWriter
 from coordinator.services import Answer, Peer, Services
+from sluicemq.contracts.attachment_record import AttachmentRecord, StreamUpdate
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.forwarding import GetPersistedPartitions, PersistedPartitions, StreamRequest
 
 log = logging.getLogger(__name__)
 

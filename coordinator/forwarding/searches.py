@@ -8,9 +8,15 @@ from array import array
 from collections.abc import Callable, Generator, Sequence
 from typing import NamedTuple
 
-from contracts.overflow import Overflow
-from contracts.persisted_log import ClearedMessages, Repeats, UnfinishedMessages, has_offset, is_shared
-from contracts.persisted_record import Event, EventKind, Message
+from sluicemq.contracts.overflow import Overflow
+from sluicemq.contracts.persisted_log import (
+    ClearedMessages,
+    Repeats,
+    UnfinishedMessages,
+    has_offset,
+    is_shared,
+)
+from sluicemq.contracts.persisted_record import Event, EventKind, Message
 
 MOST_TOGETHER = 2_000
 """Searches in one pass. Each part of the log that it reads is offered to all of them."""

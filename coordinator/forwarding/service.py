@@ -3,7 +3,6 @@
 import asyncio
 from contextlib import ExitStack
 
-from contracts.persisted_log import Repeats
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.application_topics import ApplicationTopics
 from coordinator.forwarding.backlogs import Backlogs
@@ -14,11 +13,12 @@ from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
 from coordinator.forwarding.writer import BestEffortWriter
 from coordinator.subscriptions.groups import ShareGroups
-from kafkaio.offsets import first_ends
-from sluicemq.kafka.errors import KafkaNotReadyError
-from stores import open_store
-from stores.port import Store
-from telemetry.health import Failure
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.offsets import first_ends
+from sluicemq.stores import open_store
+from sluicemq.stores.port import Store
+from sluicemq.telemetry.health import Failure
 
 
 class ForwardingService:
@@ -72,7 +72,7 @@ class ForwardingService:
         return Backlogs(self._store, OffsetRangeReader(self._kafka, self._topic), self._partitions)
 
     def failure(self) -> Failure | None:
-        """Why forwarding is stalled, if it is; a `telemetry.health.Check`."""
+        """Why forwarding is stalled, if it is; a `sluicemq.telemetry.health.Check`."""
         return self._role.worker.failure() if self._role else None
 
     def start(self) -> None:

@@ -4,10 +4,10 @@ import secrets
 from collections import OrderedDict
 from collections.abc import Callable
 
-from contracts.attachment_record import StreamUpdate
-from contracts.link.forwarding import Frame, Page
-from contracts.link.pages import PageWriter
 from coordinator.forwarding.attachment import Attachment
+from sluicemq.contracts.attachment_record import StreamUpdate
+from sluicemq.contracts.link.forwarding import Frame, Page
+from sluicemq.contracts.link.pages import PageWriter
 
 PAGE_BYTES = 256 << 10
 FRAGMENT_BYTES = 512 << 10

@@ -9,13 +9,13 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
-from contracts.kafka_topics import KafkaTopic
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaError, KafkaException, Producer
-from kafkaio.clients import new_best_effort_producer
-from kafkaio.connection_watch import ConnectionWatch
-from kafkaio.destinations import Destinations
-from telemetry.background import watched
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException, Producer
+from sluicemq.kafka_io.clients import new_best_effort_producer
+from sluicemq.kafka_io.connection_watch import ConnectionWatch
+from sluicemq.kafka_io.destinations import Destinations
+from sluicemq.telemetry.background import watched
 
 log = logging.getLogger(__name__)
 

@@ -4,22 +4,22 @@ import logging
 from collections.abc import Mapping
 from itertools import chain
 
-from contracts import session_event
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.link.envelope import wrap
-from contracts.link.leases import Committed, encode_edge
-from contracts.link.port import Log, Result
 from coordinator.context import CoordinatorContext
 from coordinator.intake.partition import IntakePartition
 from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.logs import result_of
 from coordinator.node_topics import node_topic
 from coordinator.publishing.batch_publisher import BatchPublisher
-from kafkaio import KafkaError, TopicPartition
-from kafkaio.groups.role import GroupBatch
-from kafkaio.recipient_lists import Acknowledgement
-from kafkaio.transactions import Transaction
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import session_event
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.link.envelope import wrap
+from sluicemq.contracts.link.leases import Committed, encode_edge
+from sluicemq.contracts.link.port import Log, Result
+from sluicemq.kafka_io import KafkaError, TopicPartition
+from sluicemq.kafka_io.groups.role import GroupBatch
+from sluicemq.kafka_io.recipient_lists import Acknowledgement
+from sluicemq.kafka_io.transactions import Transaction
+from sluicemq.kafka_io.writing import Record, Writer
 
 log = logging.getLogger(__name__)
 

@@ -10,11 +10,11 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from functools import partial
 
 from coordinator.intake.sources import Source
-from kafkaio import Kafka, Message, TopicPartition
-from kafkaio.batches import poll_batch
-from kafkaio.clients import READER_SETTINGS, new_consumer
-from kafkaio.connection_watch import ConnectionWatch
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, Message, TopicPartition
+from sluicemq.kafka_io.batches import poll_batch
+from sluicemq.kafka_io.clients import READER_SETTINGS, new_consumer
+from sluicemq.kafka_io.connection_watch import ConnectionWatch
 
 log = logging.getLogger(__name__)
 

@@ -8,17 +8,17 @@ with the effects, in the metadata of the inbox's offset.
 from collections.abc import Callable
 from typing import NamedTuple, override
 
-from contracts import hooked_record, probe_record
-from contracts.hooked_record import HookedRecord, Notice
-from contracts.link.port import Result
-from contracts.retained_record import RetainedRecord
-from contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
 from coordinator.intake.records import NO_ENVELOPE, Entry, checked_headers
 from coordinator.intake.sources import Effects, Source
 from coordinator.publishing.records import HookedMessage, Prepared
-from kafkaio import Message
-from kafkaio.batches import offset_of
+from sluicemq.contracts import hooked_record, probe_record
+from sluicemq.contracts.hooked_record import HookedRecord, Notice
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
 from sluicemq.formats.errors import ContractError
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import offset_of
 
 _METADATA_CHARACTERS = 4_000  # Kafka allows 4,096, which is enough for about 250 source partitions
 

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable
 
-from contracts.hooked_record import HookedRecord
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.leases import EdgeRecord, decode_edge
-from contracts.retained_record import RetainedRecord
 from coordinator.intake.hooked import HookedSource
 from coordinator.intake.sources import Source, Uplink
-from kafkaio.groups.role import Takeover
+from sluicemq.contracts.hooked_record import HookedRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.leases import EdgeRecord, decode_edge
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.kafka_io.groups.role import Takeover
 
 
 class IntakePartition:

@@ -5,14 +5,14 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Mapping
 from functools import partial
 
-from contracts.link.envelope import wrap
-from contracts.link.messages import Event
 from coordinator.context import CoordinatorContext
 from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.logs import report
 from coordinator.services import Peer
-from kafkaio import KafkaError, Message
+from sluicemq.contracts.link.envelope import wrap
+from sluicemq.contracts.link.messages import Event
 from sluicemq.formats.errors import ContractError
+from sluicemq.kafka_io import KafkaError, Message
 
 log = logging.getLogger(__name__)
 

@@ -3,14 +3,14 @@
 from dataclasses import replace
 from functools import lru_cache
 
-from contracts import publish_record
-from contracts.link.envelope import Envelope
-from contracts.link.port import InboundMessage
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.shared_record import RecordHeaders
-from contracts.wall_clock import epoch_ms
-from contracts.will_record import Will
 from coordinator.publishing.delayed_publisher import SpooledMessage
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.link.envelope import Envelope
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.shared_record import RecordHeaders
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import PUBLISHED_AT, TRACE, Headers, first, text
 from sluicemq.formats.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state, is_system_topic

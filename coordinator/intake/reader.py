@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from coordinator.intake.consumers import SourceConsumers
 from coordinator.intake.records import Entry
 from coordinator.intake.sources import Source
-from kafkaio import Kafka, Message
+from sluicemq.kafka_io import Kafka, Message
 
 _BATCH = 4_000  # entries; a transaction costs about the same whatever it contains
 _GATHER_SECONDS_PER_SOURCE = 0.002

@@ -3,31 +3,37 @@
 from dataclasses import replace
 from typing import NamedTuple
 
-from contracts import (
+from coordinator.intake.publishes import checked_will, read_publish
+from sluicemq.contracts import (
     historical_record,
     persisted_record,
     session_event,
     state_record,
     subscription_record,
 )
-from contracts.hooked_record import HookedRecord
-from contracts.link import messages
-from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition, read_envelope
-from contracts.link.leases import Fence, Join, Leave
-from contracts.link.messages import Request
-from contracts.link.port import InboundMessage, Log
-from contracts.link.spooled import SPOOLED, unpack
-from contracts.routed_record import decode_route
-from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, QueuedLate, WillBegun
-from contracts.shared_record import RecordHeaders
-from contracts.wall_clock import epoch_ms
-from coordinator.intake.publishes import checked_will, read_publish
-from kafkaio import Message
-from kafkaio.batches import offset_of
-from kafkaio.records import record_headers
+from sluicemq.contracts.hooked_record import HookedRecord
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.envelope import PUBLISH, Envelope, SpoolPosition, read_envelope
+from sluicemq.contracts.link.leases import Fence, Join, Leave
+from sluicemq.contracts.link.messages import Request
+from sluicemq.contracts.link.port import InboundMessage, Log
+from sluicemq.contracts.link.spooled import SPOOLED, unpack
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.session_event import (
+    CommandGiven,
+    ConnectionEnded,
+    ConnectRequested,
+    QueuedLate,
+    WillBegun,
+)
+from sluicemq.contracts.shared_record import RecordHeaders
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import ContractError, RecordError
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.topics import validate_filter
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.records import record_headers
 
 NO_ENVELOPE = Envelope("", "")
 _SUBSCRIPTION_BYTES = 1_000_000  # that topic has Kafka's default limit; `Transaction` checks the others

@@ -16,10 +16,6 @@ import time
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from typing import override
 
-from contracts.consumer_groups import intake_group
-from contracts.link.leases import EdgeRecord
-from contracts.link.port import InboundMessage, Result
-from contracts.partitioner import partition_of
 from coordinator.context import CoordinatorContext
 from coordinator.intake.commits import Commits
 from coordinator.intake.partition import IntakePartition
@@ -29,14 +25,18 @@ from coordinator.intake.records import Entry
 from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.publishing.service import PublishingService
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio import KafkaException
-from kafkaio.edge_records import read_edges
-from kafkaio.gaps import deleted_unread, may_be_gap
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
-from kafkaio.groups.worker import GroupWorker
-from kafkaio.offsets import Offsets
-from kafkaio.topic_cache import TopicCache
+from sluicemq.contracts.consumer_groups import intake_group
+from sluicemq.contracts.link.leases import EdgeRecord
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.partitioner import partition_of
 from sluicemq.formats.message_topics import NODE_ID_PATTERN
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.edge_records import read_edges
+from sluicemq.kafka_io.gaps import deleted_unread, may_be_gap
+from sluicemq.kafka_io.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
+from sluicemq.kafka_io.groups.worker import GroupWorker
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.topic_cache import TopicCache
 
 _IDLE = 0.2  # seconds that a poll may wait; only rebalances, leases and stopping depend on it
 _SWEEP = 0.2  # seconds between looks at the edges without records, so that a batch costs nothing for them

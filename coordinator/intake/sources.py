@@ -6,11 +6,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import override
 
-from contracts import session_event
-from contracts.hooked_record import Notice
-from contracts.link import messages
-from contracts.link.envelope import Envelope, SpoolPosition
-from contracts.link.leases import (
+from coordinator.intake.records import Entry, LogRecord, read_inbox, read_uplink
+from coordinator.publishing.records import Prepared
+from sluicemq.contracts import session_event
+from sluicemq.contracts.hooked_record import Notice
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.envelope import Envelope, SpoolPosition
+from sluicemq.contracts.link.leases import (
     UNORDERED_KINDS,
     EdgeRecord,
     Fence,
@@ -20,17 +22,15 @@ from contracts.link.leases import (
     Leave,
     Serving,
 )
-from contracts.link.messages import Event
-from contracts.link.monitoring import GetCoordinatorStatus
-from contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import ConnectionEnded, DisconnectWanted
-from contracts.wall_clock import epoch_ms
-from coordinator.intake.records import Entry, LogRecord, read_inbox, read_uplink
-from coordinator.publishing.records import Prepared
-from kafkaio import Message
+from sluicemq.contracts.link.messages import Event
+from sluicemq.contracts.link.monitoring import GetCoordinatorStatus
+from sluicemq.contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import ConnectionEnded, DisconnectWanted
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.system_topics import BROKERS
+from sluicemq.kafka_io import Message
 
 log = logging.getLogger(__name__)
 

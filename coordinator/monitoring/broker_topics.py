@@ -9,19 +9,19 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 
-from contracts import state_record
-from contracts.link.port import InboundMessage
-from contracts.retained_view import RetainedView
-from contracts.state_record import GatewayState, gateway_key
-from contracts.wall_clock import epoch_ms
 from coordinator.monitoring.broker_values import BrokerValues, Sums
 from coordinator.monitoring.node_list import LiveNodes
-from kafkaio.batches import Batch
+from sluicemq.contracts import state_record
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.contracts.state_record import GatewayState, gateway_key
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.system_topics import BROKER
-from telemetry.node.event_loop import Periodic
-from telemetry.node.system_topics import SystemPublisher
-from telemetry.version import installed_version
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.telemetry.node.event_loop import Periodic
+from sluicemq.telemetry.node.system_topics import SystemPublisher
+from sluicemq.telemetry.version import installed_version
 
 _LONGEST_INTERVAL = 10.0  # seconds; Mosquitto's default
 _FIRST_REPORTS = 8.0  # seconds that the first values wait for all nodes, which report every 5 s by default

@@ -6,8 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from math import exp
 
-from contracts.state_record import EDGE, GatewayState
-from telemetry.counters import dropped
+from sluicemq.contracts.state_record import EDGE, GatewayState
+from sluicemq.telemetry.counters import dropped
 
 _MINUTES = (1, 5, 15)
 _TOTALS = {

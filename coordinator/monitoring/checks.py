@@ -3,13 +3,13 @@
 import time
 from collections.abc import Callable, Iterable, Sequence
 
-from kafkaio import Kafka, KafkaException
-from kafkaio.log_lag import LogLag
-from kafkaio.topic_cache import TopicCache
-from sluicemq.kafka.timeouts import round_trip
-from stores import StoreError, open_store
-from stores.port import Store
-from telemetry.health import Failure
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.log_lag import LogLag
+from sluicemq.kafka_io.topic_cache import TopicCache
+from sluicemq.stores import StoreError, open_store
+from sluicemq.stores.port import Store
+from sluicemq.telemetry.health import Failure
 
 STALLED_SECONDS = 5.0
 """The longest acceptable append; a leader election takes a second or two."""

@@ -3,11 +3,11 @@
 import asyncio
 from collections.abc import Callable
 
-from contracts.link.port import InboundMessage
 from coordinator.services import Peer, Services
+from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.formats.system_topics import BROKERS
-from telemetry.node.event_loop import Periodic
-from telemetry.node.system_topics import SystemPublisher
+from sluicemq.telemetry.node.event_loop import Periodic
+from sluicemq.telemetry.node.system_topics import SystemPublisher
 
 LiveNodes = Callable[[], frozenset[str] | None]
 """The ids of the running nodes; None while they are unknown."""

@@ -4,13 +4,13 @@ import time
 
 from prometheus_client import Histogram
 
-from contracts.state_record import Latency, RouterSeen, percentile
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
-from telemetry.counters import Counters
-from telemetry.health import Failure
-from telemetry.node.counted import PREFIX
-from telemetry.node.indicators import Indicators
+from sluicemq.contracts.state_record import Latency, RouterSeen, percentile
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.health import Failure
+from sluicemq.telemetry.node.counted import PREFIX
+from sluicemq.telemetry.node.indicators import Indicators
 
 UNRESPONSIVE_SECONDS = 15.0
 """Longer than a restarted router's first batch takes on a busy machine."""

@@ -3,9 +3,6 @@
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 
-from configuration.cluster_settings import reported_settings
-from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
-from contracts.state_record import COORDINATOR
 from coordinator.context import CoordinatorContext
 from coordinator.monitoring.broker_topics import BrokerTopics
 from coordinator.monitoring.checks import KafkaCheck, StoreCheck
@@ -16,11 +13,14 @@ from coordinator.monitoring.trace_switches import TraceSwitches
 from coordinator.publishing.service import PublishingService
 from coordinator.retained.service import RetainedService
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio import OFFSET_BEGINNING
-from kafkaio.batches import Batch
-from telemetry.health import CachedCheck, Check
-from telemetry.node.indicators import Indicators, ReadQuotas, quota_indicators, round_trip_indicators
-from telemetry.node.status_reporter import StatusReporter
+from sluicemq.configuration.cluster_settings import reported_settings
+from sluicemq.contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
+from sluicemq.contracts.state_record import COORDINATOR
+from sluicemq.kafka_io import OFFSET_BEGINNING
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.telemetry.health import CachedCheck, Check
+from sluicemq.telemetry.node.indicators import Indicators, ReadQuotas, quota_indicators, round_trip_indicators
+from sluicemq.telemetry.node.status_reporter import StatusReporter
 
 
 class MonitoringService:

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from contracts.link.tenants import (
+from coordinator.services import Answer, Peer, Services
+from sluicemq.contracts.link.tenants import (
     FindTwin,
     RepeatTenantRate,
     TenantRateSet,
@@ -10,9 +11,8 @@ from contracts.link.tenants import (
     TwinFound,
     WatchTenants,
 )
-from contracts.tenant_record import KEY_PREFIX, TenantRecords
-from coordinator.services import Answer, Peer, Services
-from kafkaio.batches import Batch
+from sluicemq.contracts.tenant_record import KEY_PREFIX, TenantRecords
+from sluicemq.kafka_io.batches import Batch
 
 
 class TenantUpdates:

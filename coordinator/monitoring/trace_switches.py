@@ -3,13 +3,13 @@
 import logging
 import time
 
-from contracts import trace_record
-from contracts.link.monitoring import RepeatTraces, TraceSwitched
-from contracts.trace_record import LONGEST_SECONDS, MAX_TRACES, TraceSwitch
 from coordinator.services import Peer, Services
-from kafkaio.batches import Batch, last_per_key
+from sluicemq.contracts import trace_record
+from sluicemq.contracts.link.monitoring import RepeatTraces, TraceSwitched
+from sluicemq.contracts.trace_record import LONGEST_SECONDS, MAX_TRACES, TraceSwitch
 from sluicemq.formats.errors import RecordError
-from telemetry.counters import Counters
+from sluicemq.kafka_io.batches import Batch, last_per_key
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

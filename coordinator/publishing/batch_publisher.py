@@ -7,13 +7,6 @@ While there are transformations, the router hands back the value to retain inste
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import partial
 
-from contracts import delayed_record, retained_record, session_event
-from contracts.hooked_record import PASSED_PREFIX, HookedRecord, Notice, is_transformable, moved_away
-from contracts.link.port import InboundMessage, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import ExchangeBegun, ExchangeConfirmed, ExchangesChanged, SessionEvent
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import delayed_bytes
@@ -27,15 +20,22 @@ from coordinator.publishing.records import (
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
-from kafkaio import KafkaError, Message
-from kafkaio.producing import OnDelivery
-from kafkaio.record_limits import record_limit
-from kafkaio.records import position_of
-from kafkaio.transactions import Transaction
+from sluicemq.contracts import delayed_record, retained_record, session_event
+from sluicemq.contracts.hooked_record import PASSED_PREFIX, HookedRecord, Notice, is_transformable, moved_away
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import ExchangeBegun, ExchangeConfirmed, ExchangesChanged, SessionEvent
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.producing import OnDelivery
+from sluicemq.kafka_io.record_limits import record_limit
+from sluicemq.kafka_io.records import position_of
+from sluicemq.kafka_io.transactions import Transaction
 
 Delivered = Callable[[int, KafkaError | None, Message], None]
 """Gets a delivery report, after the index of the message that the record belongs to."""

@@ -3,11 +3,11 @@
 import uuid
 from typing import NamedTuple
 
-from contracts import delayed_record
-from contracts.link.port import InboundMessage
-from contracts.ordering import TopicPartitioner
-from contracts.wall_clock import epoch_ms
 from coordinator.publishing.delayed_quota import DelayedQuota
+from sluicemq.contracts import delayed_record
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import PUBLISHED_AT, first
 
 

@@ -6,12 +6,12 @@ from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 
-from contracts.link.port import InboundMessage
-from contracts.quotas import DELAYED, DELAYED_BYTES, QuotaUsage, fits
-from contracts.record_sizes import record_bytes
 from coordinator.allowance import StartupAllowance
-from kafkaio import Message
-from kafkaio.records import record_headers
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.quotas import DELAYED, DELAYED_BYTES, QuotaUsage, fits
+from sluicemq.contracts.record_sizes import record_bytes
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.records import record_headers
 
 _RESERVED_SECONDS = 30.0  # outlasts a transaction; the records of an aborted one are never read
 _SLOT_BYTES = 64  # the id in the key, and the due time

@@ -2,11 +2,11 @@
 
 import asyncio
 
-from contracts import probe_record
-from contracts.link.publishing import AwaitRouter, ProbeSent, RouterAnswered, SendProbe
 from coordinator.context import CoordinatorContext
 from coordinator.services import Answer, Peer
-from kafkaio import KafkaError, Message
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.link.publishing import AwaitRouter, ProbeSent, RouterAnswered, SendProbe
+from sluicemq.kafka_io import KafkaError, Message
 
 _SEQUENCE = 0  # `Prober` counts from 1, so it does not mistake these answers for its own
 _PAUSE = 0.05  # seconds between the probes of one edge, and before a rejected one is retried

@@ -3,15 +3,15 @@
 import threading
 from collections.abc import Collection, Mapping
 
-from contracts import delayed_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import packet_id_header
-from contracts.session_event import InboundExchange
-from kafkaio import Kafka, Message
-from kafkaio.offsets import Offsets, Partition
-from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of, record_headers
+from sluicemq.contracts import delayed_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import packet_id_header
+from sluicemq.contracts.session_event import InboundExchange
 from sluicemq.formats import headers as h
+from sluicemq.kafka_io import Kafka, Message
+from sluicemq.kafka_io.offsets import Offsets, Partition
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import position_of, record_headers
 
 Begun = tuple[str, InboundExchange]
 """A client id and one of its exchanges."""

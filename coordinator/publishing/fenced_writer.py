@@ -9,13 +9,13 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import NamedTuple
 
-from contracts.link.port import FENCED, Done
-from contracts.record_sizes import record_bytes
 from coordinator.publishing.node_transactions import NodeTransactions, Record, Results
 from coordinator.publishing.records import Prepared
-from kafkaio.groups.stalls import Stalls
-from telemetry.background import watched
-from telemetry.health import Failure
+from sluicemq.contracts.link.port import FENCED, Done
+from sluicemq.contracts.record_sizes import record_bytes
+from sluicemq.kafka_io.groups.stalls import Stalls
+from sluicemq.telemetry.background import watched
+from sluicemq.telemetry.health import Failure
 
 log = logging.getLogger(__name__)
 
@@ -61,7 +61,7 @@ class FencedWriter:
         await asyncio.to_thread(self._transactions.close)
 
     def failure(self) -> Failure | None:
-        """Why transactions keep failing, if they do; a `telemetry.health.Check`."""
+        """Why transactions keep failing, if they do; a `sluicemq.telemetry.health.Check`."""
         return self._stalls.failure()
 
     def write(self, connection_id: str, item: Prepared | Record, done: Done) -> None:

@@ -9,21 +9,21 @@ import logging
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from contracts import retained_record, state_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.routed_record import decode_route
-from contracts.state_record import GatewayState, RouterState
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.clients import new_producer
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
-from kafkaio.topics import partition_counts
+from sluicemq.contracts import retained_record, state_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.state_record import GatewayState, RouterState
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
-from sluicemq.kafka.errors import KafkaNotReadyError, OffsetsRewoundError
-from sluicemq.kafka.timeouts import START_SECONDS
+from sluicemq.kafka_config.errors import KafkaNotReadyError, OffsetsRewoundError
+from sluicemq.kafka_config.timeouts import START_SECONDS
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.topics import partition_counts
 
 log = logging.getLogger(__name__)
 

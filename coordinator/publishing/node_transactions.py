@@ -10,20 +10,20 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
-from contracts import session_event
-from contracts.link.port import Result
 from coordinator.context import CoordinatorContext
 from coordinator.fencing import node_transactional_id
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.records import Prepared
-from kafkaio import KafkaError, Message, Producer
-from kafkaio.offsets import Offsets
-from kafkaio.producing import RecordHeaders
-from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of
-from kafkaio.transactions import TIMEOUT_MS, Transaction, fencing_producer, transaction
+from sluicemq.contracts import session_event
+from sluicemq.contracts.link.port import Result
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaError, Message, Producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.producing import RecordHeaders
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import position_of
+from sluicemq.kafka_io.transactions import TIMEOUT_MS, Transaction, fencing_producer, transaction
 
 # A dead node's open transaction holds up readers until it times out, so a quick Kafka gets the shortest timeout.
 _TIMEOUTS_MS = (2_000, 8_000, TIMEOUT_MS)

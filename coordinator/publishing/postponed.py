@@ -8,9 +8,9 @@ import logging
 from collections.abc import Callable
 from typing import NamedTuple
 
-from contracts.link.port import InboundMessage, Result
 from coordinator.allowance import StartupAllowance
 from coordinator.subscriptions.pending_routes import PendingRoutes
+from sluicemq.contracts.link.port import InboundMessage, Result
 
 log = logging.getLogger(__name__)
 

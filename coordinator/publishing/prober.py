@@ -6,17 +6,17 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
-from contracts import probe_record
-from contracts.probe_record import ProbeAnswer
 from coordinator.publishing.route_pruner import RoutePruner
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Appender
-from kafkaio.records import position_of
-from sluicemq.kafka.errors import KafkaIOError, OffsetsRewoundError
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.log_throttle import LogThrottle
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.kafka_config.errors import KafkaIOError, OffsetsRewoundError
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.records import position_of
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 

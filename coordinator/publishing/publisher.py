@@ -12,9 +12,6 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from contracts.link.port import FENCED, InboundMessage, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from contracts.record_sizes import MIN_ROUTES_ROOM, record_bytes, room_for_routes
 from coordinator.allowance import StillLoadingError
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher
@@ -25,10 +22,13 @@ from coordinator.publishing.records import Prepared, PublishRecords, without_rou
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header
-from kafkaio import KafkaError, KafkaException, Message
-from kafkaio.barrier import LogBarrier
-from kafkaio.batching import EXCHANGE_PAUSES
+from sluicemq.contracts.link.port import FENCED, InboundMessage, Result
+from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
+from sluicemq.contracts.record_sizes import MIN_ROUTES_ROOM, record_bytes, room_for_routes
 from sluicemq.formats.topics import DELAYED_PREFIX
+from sluicemq.kafka_io import KafkaError, KafkaException, Message
+from sluicemq.kafka_io.barrier import LogBarrier
+from sluicemq.kafka_io.batching import EXCHANGE_PAUSES
 
 Release = Callable[[list[InboundMessage]], None]
 

@@ -10,11 +10,11 @@ from collections.abc import Awaitable, Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from contracts.link.publishing import ExchangesRecovered, RecoverExchanges
 from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.services import Answer, Peer
-from kafkaio import KafkaException, Message
-from kafkaio.retried_batches import RetriedBatches
+from sluicemq.contracts.link.publishing import ExchangesRecovered, RecoverExchanges
+from sluicemq.kafka_io import KafkaException, Message
+from sluicemq.kafka_io.retried_batches import RetriedBatches
 
 _Waiting = tuple[Peer, RecoverExchanges, Answer]
 

@@ -3,15 +3,15 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from contracts.hooked_record import HookedRecord
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.port import InboundMessage
-from contracts.ordering import TopicPartitioner
-from contracts.publish_record import encode_headers, packet_id_header, routes_version_header
-from contracts.retained_record import subscriptions_header
 from coordinator.publishing.delayed_publisher import DelayedSlot
 from coordinator.subscriptions.pending_routes import Positions
 from coordinator.subscriptions.route_headers import Header
+from sluicemq.contracts.hooked_record import HookedRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.publish_record import encode_headers, packet_id_header, routes_version_header
+from sluicemq.contracts.retained_record import subscriptions_header
 from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
 
 

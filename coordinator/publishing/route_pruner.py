@@ -4,11 +4,11 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 
-from contracts.probe_record import encode_fence_headers
 from coordinator.subscriptions.pending_routes import PendingRoutes
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Appender
+from sluicemq.contracts.probe_record import encode_fence_headers
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.appender import Appender
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ Pure data. A probe goes through every partition of `tbmq.msg.all`, and each is a
 from collections import deque
 from collections.abc import Container
 
-from contracts.probe_record import ProbeAnswer
+from sluicemq.contracts.probe_record import ProbeAnswer
 
 _MAX_OUTSTANDING = 100  # bounds memory while the router is down
 _LATENCIES = 100  # recent probes whose latency is kept

@@ -5,9 +5,6 @@ from collections.abc import Callable
 from functools import partial
 from itertools import islice
 
-from contracts import probe_record
-from contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds, RecoverExchanges
-from contracts.ordering import TopicPartitioner
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_publisher import DelayedPublisher
@@ -23,17 +20,20 @@ from coordinator.publishing.router_view import RouterView
 from coordinator.retained.service import RetainedService
 from coordinator.services import Answer, Peer
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio import KafkaError
-from kafkaio.barrier import LogBarrier
-from kafkaio.batches import Batch, last_per_key
-from kafkaio.end_offsets import EndOffsets
-from kafkaio.offsets import first_ends
-from kafkaio.records import record_headers
-from kafkaio.tail import LogTail
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds, RecoverExchanges
+from sluicemq.contracts.ordering import TopicPartitioner
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, START_SECONDS
-from telemetry.announcements import announce
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import CONNECT_ROUND_TRIPS, START_SECONDS
+from sluicemq.kafka_io import KafkaError
+from sluicemq.kafka_io.barrier import LogBarrier
+from sluicemq.kafka_io.batches import Batch, last_per_key
+from sluicemq.kafka_io.end_offsets import EndOffsets
+from sluicemq.kafka_io.offsets import first_ends
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.tail import LogTail
+from sluicemq.telemetry.announcements import announce
 
 
 class PublishingService:

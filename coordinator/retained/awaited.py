@@ -14,9 +14,9 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
-from contracts.hooked_record import AWAITED_SECONDS, Notice
-from contracts.retained_view import RetainedView
-from contracts.topic_index import TopicIndex
+from sluicemq.contracts.hooked_record import AWAITED_SECONDS, Notice
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.contracts.topic_index import TopicIndex
 
 
 @dataclass(slots=True)

@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from typing import Any
 
-from contracts.routed_record import decode_id
-from kafkaio import Message
-from kafkaio.batches import offset_of
+from sluicemq.contracts.routed_record import decode_id
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import offset_of
 
 
 def compact_retained(batches: Iterable[list[Message]]) -> list[Message]:

@@ -5,11 +5,11 @@ from collections.abc import Container, Iterator, Sequence
 from enum import Enum, auto
 from itertools import chain, islice, takewhile
 
-from contracts.link.retained import ReadRetained, RetainedFilter, Snapshot
-from contracts.ordering import TopicPartitioner
-from contracts.publish_record import NO_PROPERTIES, property_headers
-from contracts.record_sizes import record_bytes
-from contracts.retained_view import Retained, RetainedView
+from sluicemq.contracts.link.retained import ReadRetained, RetainedFilter, Snapshot
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.publish_record import NO_PROPERTIES, property_headers
+from sluicemq.contracts.record_sizes import record_bytes
+from sluicemq.contracts.retained_view import Retained, RetainedView
 from sluicemq.formats.topics import matches
 
 _AT_ONCE = 100  # messages per filter that are looked up when the read opens

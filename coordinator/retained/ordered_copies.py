@@ -6,13 +6,13 @@ Such a copy would otherwise overtake older values that the router has yet to wri
 import asyncio
 from collections.abc import Callable
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.retained import ReadRetained, filter_weight
-from contracts.retained_view import Retained
 from coordinator.retained.cursor import RetainedCursor
 from coordinator.retained.queued_copies import QueuedCopies
 from coordinator.retained.routed_barrier import RoutedBarrier, Waiter
-from kafkaio import Kafka
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.retained import ReadRetained, filter_weight
+from sluicemq.contracts.retained_view import Retained
+from sluicemq.kafka_io import Kafka
 
 _PATIENCE = 3.0  # seconds that a SUBACK waits: clients must be able to subscribe while no router runs
 _MAX_OWED_FILTERS = 100_000  # bounds the memory of copies that follow their SUBACK; further SUBACKs wait

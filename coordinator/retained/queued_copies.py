@@ -7,18 +7,18 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.retained import ReadRetained, RetainedFilter
-from contracts.persisted_record import MESSAGE_BYTES, encode_key
-from contracts.read_ahead import RESERVED_BYTES
-from contracts.retained_record import COPIES, RetainedRecord, encode_copy_headers
-from contracts.retained_view import Retained
-from contracts.wall_clock import epoch_ms
 from coordinator.retained.cursor import RetainedCursor, copy_bytes
-from kafkaio import KafkaError, KafkaException, Message
-from kafkaio.appender import Appender
-from kafkaio.records import position_of
-from telemetry.counters import Counters
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.retained import ReadRetained, RetainedFilter
+from sluicemq.contracts.persisted_record import MESSAGE_BYTES, encode_key
+from sluicemq.contracts.read_ahead import RESERVED_BYTES
+from sluicemq.contracts.retained_record import COPIES, RetainedRecord, encode_copy_headers
+from sluicemq.contracts.retained_view import Retained
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import KafkaError, KafkaException, Message
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.records import position_of
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

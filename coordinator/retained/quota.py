@@ -7,18 +7,18 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from contracts import publish_record
-from contracts.link.port import InboundMessage
-from contracts.publish_record import RETAIN_HEADERS
-from contracts.quotas import RETAINED, RETAINED_BYTES, QuotaUsage, fits
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedEffect, RetainedView, charged_bytes
-from contracts.tenant_record import TenantRecords
 from coordinator.allowance import StartupAllowance
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.publish_record import RETAIN_HEADERS
+from sluicemq.contracts.quotas import RETAINED, RETAINED_BYTES, QuotaUsage, fits
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import RetainedEffect, RetainedView, charged_bytes
+from sluicemq.contracts.tenant_record import TenantRecords
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
-from telemetry.counters import Counters
-from telemetry.log_throttle import LogThrottle
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from contracts.link.retained import (
+from coordinator.retained.awaited import AwaitedValues
+from coordinator.retained.cursor import CopyPath, RetainedCursor, copy_bytes
+from coordinator.retained.ordered_copies import OrderedCopies
+from coordinator.retained.queued_copies import QueuedCopies
+from coordinator.retained.recent_subscriptions import RecentSubscriptions
+from coordinator.services import Answer, Peer
+from sluicemq.contracts.link.retained import (
     NextRetainedPage,
     ReadRetained,
     RetainedCopy,
@@ -15,15 +21,9 @@ from contracts.link.retained import (
     Snapshot,
     filter_weight,
 )
-from contracts.ordering import TopicPartitioner
-from contracts.publish_record import NO_PROPERTIES
-from contracts.retained_view import RetainedView
-from coordinator.retained.awaited import AwaitedValues
-from coordinator.retained.cursor import CopyPath, RetainedCursor, copy_bytes
-from coordinator.retained.ordered_copies import OrderedCopies
-from coordinator.retained.queued_copies import QueuedCopies
-from coordinator.retained.recent_subscriptions import RecentSubscriptions
-from coordinator.services import Answer, Peer
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.publish_record import NO_PROPERTIES
+from sluicemq.contracts.retained_view import RetainedView
 
 _MAX_OPEN_FILTERS = (
     100_000  # beyond this the longest idle read is dropped, and the edge restarts it on demand

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import NamedTuple
 
-from contracts.link.retained import RetainedFilter, filter_weight
+from sluicemq.contracts.link.retained import RetainedFilter, filter_weight
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _REMEMBERED = (

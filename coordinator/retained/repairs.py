@@ -10,11 +10,11 @@ import logging
 import random
 from collections.abc import Callable
 
-from contracts.retained_record import RetainedRecord
-from contracts.wall_clock import epoch_ms
 from coordinator.retained.writing import RetainedWriter
-from kafkaio import KafkaError
-from telemetry.counters import Counters
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import KafkaError
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

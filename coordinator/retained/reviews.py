@@ -12,12 +12,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from itertools import zip_longest
 
-from contracts.hooked_record import REVIEW_PREFIX, TRANSFORMATIONS_TOPIC, encode_review
-from contracts.ordering import TopicPartitioner
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Appender
+from sluicemq.contracts.hooked_record import REVIEW_PREFIX, TRANSFORMATIONS_TOPIC, encode_review
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.appender import Appender
 
 log = logging.getLogger(__name__)
 

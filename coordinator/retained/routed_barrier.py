@@ -9,11 +9,11 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka, KafkaException
-from kafkaio.drain_barrier import DrainBarrier
-from kafkaio.retried_batches import RetriedBatches
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.drain_barrier import DrainBarrier
+from sluicemq.kafka_io.retried_batches import RetriedBatches
 
 _MARKER_SECONDS = 15.0  # then it is sent again: a router that starts answers no earlier marker
 _REMEMBERED = 10_000  # logs; a forgotten one costs another marker

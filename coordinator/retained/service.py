@@ -4,16 +4,6 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection
 
-from contracts import publish_record, retained_record
-from contracts.link.retained import (
-    CancelRetainedRead,
-    NextRetainedPage,
-    PrepareRetainedRead,
-    ReadRetained,
-    Snapshot,
-)
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView
 from coordinator.context import CoordinatorContext
 from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.compaction import compact_retained
@@ -27,11 +17,21 @@ from coordinator.retained.reviews import Reviews
 from coordinator.retained.updates import ViewUpdates
 from coordinator.retained.writing import RetainedWriter
 from coordinator.services import Peer
-from kafkaio import KafkaError, Message
-from kafkaio.barrier import LogBarrier
-from kafkaio.records import position_of, record_headers
-from kafkaio.tail import LogTail
+from sluicemq.contracts import publish_record, retained_record
+from sluicemq.contracts.link.retained import (
+    CancelRetainedRead,
+    NextRetainedPage,
+    PrepareRetainedRead,
+    ReadRetained,
+    Snapshot,
+)
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import RetainedView
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.barrier import LogBarrier
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.kafka_io.tail import LogTail
 
 log = logging.getLogger(__name__)
 

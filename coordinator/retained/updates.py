@@ -3,20 +3,20 @@
 import asyncio
 import logging
 
-from contracts import retained_record
-from contracts.hooked_record import AWAITED_SECONDS, NOTICE_PREFIX, Notice
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedEffect, RetainedView
-from contracts.wall_clock import epoch_ms
 from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
 from coordinator.retained.reviews import Reviews
-from kafkaio import Message
-from kafkaio.records import position_of, record_headers
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.hooked_record import AWAITED_SECONDS, NOTICE_PREFIX, Notice
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import RetainedEffect, RetainedView
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
-from telemetry.counters import Counters
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

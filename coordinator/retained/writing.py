@@ -2,10 +2,10 @@
 
 from collections.abc import Callable
 
-from contracts import retained_record
-from contracts.retained_record import RetainedRecord
-from kafkaio import KafkaError
-from kafkaio.appender import Appender
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.kafka_io import KafkaError
+from sluicemq.kafka_io.appender import Appender
 
 Done = Callable[[KafkaError | None], None]
 

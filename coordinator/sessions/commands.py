@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from contracts.command_answer import DONE, CommandAnswer
-from contracts.session_event import APPLICATION, CommandGiven, Subscription
-from contracts.session_record import SessionRecord, subscription_key
-from contracts.session_subscriptions import ended_together
-from contracts.shared_record import is_group
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from coordinator.sessions.effects import Effect, Reply, Store, Subscribe, Unsubscribe
+from sluicemq.contracts.command_answer import DONE, CommandAnswer
+from sluicemq.contracts.session_event import APPLICATION, CommandGiven, Subscription
+from sluicemq.contracts.session_record import SessionRecord, subscription_key
+from sluicemq.contracts.session_subscriptions import ended_together
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from sluicemq.formats.topics import is_exclusive
 
 SUCCESS, NO_SUBSCRIPTION_EXISTED = 0x00, 0x11

@@ -4,11 +4,11 @@ import logging
 import time
 from collections.abc import Collection, Mapping
 
-from contracts.quotas import APPLICATIONS, SESSIONS, QuotaUsage, fits
-from contracts.session_census import Census, decode
-from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.quotas import APPLICATIONS, SESSIONS, QuotaUsage, fits
+from sluicemq.contracts.session_census import Census, decode
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Consumer, Kafka, KafkaException, TopicPartition
+from sluicemq.kafka_io.clients import new_consumer
 
 log = logging.getLogger(__name__)
 

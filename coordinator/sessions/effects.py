@@ -7,12 +7,12 @@ with the group's offset.
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from contracts.command_answer import CommandAnswer
-from contracts.persisted_record import Message
-from contracts.presence_record import PresenceChange
-from contracts.session_event import DisconnectWanted, SessionAnswer, Subscription
-from contracts.session_record import SessionPart, SessionRecord, StoredWill
-from contracts.subscription_record import DEVICE_KIND
+from sluicemq.contracts.command_answer import CommandAnswer
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.presence_record import PresenceChange
+from sluicemq.contracts.session_event import DisconnectWanted, SessionAnswer, Subscription
+from sluicemq.contracts.session_record import SessionPart, SessionRecord, StoredWill
+from sluicemq.contracts.subscription_record import DEVICE_KIND
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one

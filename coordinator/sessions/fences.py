@@ -7,15 +7,15 @@ before it, and rejects the session changes that follow.
 import logging
 from collections.abc import Mapping
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link import envelope
-from contracts.link.leases import Fence
-from contracts.session_record import SessionRecord
-from contracts.wall_clock import epoch_ms
 from coordinator.sessions.leases import Leases
-from kafkaio import Kafka, KafkaException, Producer
-from kafkaio.clients import new_best_effort_producer
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link import envelope
+from sluicemq.contracts.link.leases import Fence
+from sluicemq.contracts.session_record import SessionRecord
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException, Producer
+from sluicemq.kafka_io.clients import new_best_effort_producer
 
 log = logging.getLogger(__name__)
 

@@ -1,15 +1,15 @@
 """Rules for the events of a node that was cut off while its client continued elsewhere. Pure."""
 
-from contracts.session_event import APPLICATION, ConnectRequested, Subscription
-from contracts.session_record import CONNECTED, SessionRecord
-from contracts.shared_record import is_group
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from coordinator.sessions.effects import Effect, Subscribe
+from sluicemq.contracts.session_event import APPLICATION, ConnectRequested, Subscription
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from sluicemq.formats.topics import is_exclusive
 
 LATE_MS = 2_000
 """A younger CONNECT is ordered by the log alone, so clock skew below this rejects no client. Nodes adjust their
-time to Kafka's (`kafkaio.clock_vote`), which keeps the skew far below it."""
+time to Kafka's (`sluicemq.kafka_io.clock_vote`), which keeps the skew far below it."""
 
 
 def is_superseded(connect: ConnectRequested, session: SessionRecord, now_ms: int) -> bool:

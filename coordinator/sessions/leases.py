@@ -5,14 +5,14 @@ import threading
 import time
 from typing import NamedTuple
 
-from contracts.link.leases import EdgeRecord, decode_edge
 from coordinator.sessions.ownership import Process
-from kafkaio import KafkaException, Message
-from kafkaio.batches import Batch, last_per_key
-from kafkaio.offsets import Offsets
-from kafkaio.shared_reader import SharedReader
+from sluicemq.contracts.link.leases import EdgeRecord, decode_edge
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import KafkaException, Message
+from sluicemq.kafka_io.batches import Batch, last_per_key
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.shared_reader import SharedReader
 
 log = logging.getLogger(__name__)
 

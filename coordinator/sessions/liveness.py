@@ -10,7 +10,7 @@ from collections.abc import Collection
 from coordinator.sessions.leases import Leases
 from coordinator.sessions.membership import AbsenceTracker, processes_of
 from coordinator.sessions.ownership import Process
-from kafkaio.groups.members import GroupDescriber
+from sluicemq.kafka_io.groups.members import GroupDescriber
 
 _INTERVAL = 3.0  # seconds; with the query's timeout, less than an outage must last to expire a session
 _SOON = 0.3  # seconds, while the result is awaited

@@ -4,8 +4,8 @@ Two customers may both name a device `sensor-1`. If the second one got the sessi
 queue, or discard it with Clean Start. So its CONNECT is refused, and changes nothing but the session's `refused`.
 """
 
-from contracts.login import Login
-from contracts.session_record import SessionRecord
+from sluicemq.contracts.login import Login
+from sluicemq.contracts.session_record import SessionRecord
 
 
 def excludes(session: SessionRecord, login: Login, now_ms: int) -> bool:

@@ -13,16 +13,16 @@ import logging
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import DisconnectWanted
 from coordinator.fencing import node_transactional_id
 from coordinator.sessions.effects import Disconnect, Effect
 from coordinator.sessions.ownership import MOST_EFFECTS, Ownership, Process
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.transactions import fencing_producer
-from sluicemq.kafka.errors import KafkaIOError
-from telemetry.background import watched
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_event import DisconnectWanted
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.transactions import fencing_producer
+from sluicemq.telemetry.background import watched
 
 log = logging.getLogger(__name__)
 

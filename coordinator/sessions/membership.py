@@ -14,7 +14,7 @@ A node that is back with another incarnation needs no such patience: its old pro
 from collections.abc import Callable, Collection
 
 from coordinator.sessions.ownership import Process
-from kafkaio.groups.members import GroupMembers
+from sluicemq.kafka_io.groups.members import GroupMembers
 
 GRACE = 1.0
 """Seconds between Kafka dropping a gateway and its loss."""

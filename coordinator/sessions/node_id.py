@@ -10,9 +10,9 @@ from coordinator.errors import DuplicateNodeError
 from coordinator.sessions.leases import Leases
 from coordinator.sessions.membership import processes_of
 from coordinator.sessions.ownership import Process
-from kafkaio.groups.members import GroupDescriber
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import START_SECONDS
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import START_SECONDS
+from sluicemq.kafka_io.groups.members import GroupDescriber
 
 _INTERVAL = 0.1  # seconds between queries
 _MARGIN = 2.0  # seconds that the coordinator may be late in expiring a session

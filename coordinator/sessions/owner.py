@@ -11,10 +11,6 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import override
 
-from contracts.consumer_groups import sessions_group
-from contracts.quotas import WILL_BYTES, QuotaUsage
-from contracts.session_census import Census
-from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
 from coordinator.sessions.counts import SessionCounts
 from coordinator.sessions.fences import Fences
@@ -28,10 +24,14 @@ from coordinator.sessions.returns.scheduler import ReturnScheduler
 from coordinator.sessions.tenant_census import TenantCensus
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
-from kafkaio.batching import UNHURRIED, Pacer
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
-from kafkaio.groups.worker import GroupWorker
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.quotas import WILL_BYTES, QuotaUsage
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.batching import UNHURRIED, Pacer
+from sluicemq.kafka_io.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
+from sluicemq.kafka_io.groups.worker import GroupWorker
 
 log = logging.getLogger(__name__)
 

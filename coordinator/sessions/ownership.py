@@ -29,13 +29,34 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from contracts import presence_record
-from contracts.application_progress import Progress, updated
-from contracts.command_answer import DONE, MOVED, NO_SESSION, NOT_CONNECTED
-from contracts.deadlines import push_deadline
-from contracts.integration_session import marking_filter
-from contracts.login import RefusedLogin
-from contracts.presence_record import (
+from coordinator.sessions.commands import changed, reply
+from coordinator.sessions.effects import (
+    Answer,
+    Clear,
+    Disconnect,
+    Effect,
+    PublishPresence,
+    PublishWill,
+    Store,
+    Subscribe,
+    Unsubscribe,
+)
+from coordinator.sessions.late_events import is_superseded, may_be_abandoned, restored
+from coordinator.sessions.logins import excludes
+from coordinator.sessions.presence import Presence
+from coordinator.sessions.quotas import Quotas, is_counted_application
+from coordinator.sessions.records import SessionRecords
+from coordinator.sessions.removals import Leftovers, Removals
+from coordinator.sessions.returns.state import ShareReturns
+from coordinator.sessions.subscriptions import SessionSubscriptions
+from coordinator.sessions.wills import StoredWills, quota_bytes
+from sluicemq.contracts import presence_record
+from sluicemq.contracts.application_progress import Progress, updated
+from sluicemq.contracts.command_answer import DONE, MOVED, NO_SESSION, NOT_CONNECTED
+from sluicemq.contracts.deadlines import push_deadline
+from sluicemq.contracts.integration_session import marking_filter
+from sluicemq.contracts.login import RefusedLogin
+from sluicemq.contracts.presence_record import (
     CLEAN_START,
     DELETED,
     EXPIRED,
@@ -46,8 +67,8 @@ from contracts.presence_record import (
     UNKNOWN,
     PresenceChange,
 )
-from contracts.session_census import Census
-from contracts.session_event import (
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.session_event import (
     ADMINISTRATIVE_ACTION,
     APPLICATION,
     CHANGE,
@@ -79,7 +100,7 @@ from contracts.session_event import (
     Unsubscribed,
     WillBegun,
 )
-from contracts.session_record import (
+from sluicemq.contracts.session_record import (
     CONNECTED,
     LINGERING,
     OFFLINE,
@@ -98,29 +119,8 @@ from contracts.session_record import (
     session_key,
     subscription_key,
 )
-from contracts.shared_record import is_group
-from contracts.will_record import Will
-from coordinator.sessions.commands import changed, reply
-from coordinator.sessions.effects import (
-    Answer,
-    Clear,
-    Disconnect,
-    Effect,
-    PublishPresence,
-    PublishWill,
-    Store,
-    Subscribe,
-    Unsubscribe,
-)
-from coordinator.sessions.late_events import is_superseded, may_be_abandoned, restored
-from coordinator.sessions.logins import excludes
-from coordinator.sessions.presence import Presence
-from coordinator.sessions.quotas import Quotas, is_counted_application
-from coordinator.sessions.records import SessionRecords
-from coordinator.sessions.removals import Leftovers, Removals
-from coordinator.sessions.returns.state import ShareReturns
-from coordinator.sessions.subscriptions import SessionSubscriptions
-from coordinator.sessions.wills import StoredWills, quota_bytes
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.will_record import Will
 
 QUOTA_EXCEEDED = 0x97
 """The reason code when the quota of sessions or of wills is reached."""

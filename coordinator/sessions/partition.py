@@ -7,21 +7,21 @@ import logging
 from collections.abc import Container, Iterator, Sequence
 from typing import cast
 
-from contracts import removal_record, session_event, session_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
-from contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
-from contracts.shared_record import is_group
-from contracts.subscription_record import SEPARATOR
 from coordinator.sessions.effects import Effect, Store, without_superseded
 from coordinator.sessions.losses import Loss
 from coordinator.sessions.ownership import Ownership, Process, rejection
 from coordinator.subscriptions.tombstones import RecentTombstones
-from kafkaio import Message
-from kafkaio.batches import draining
-from kafkaio.groups.role import Takeover
-from kafkaio.records import record_headers
+from sluicemq.contracts import removal_record, session_event, session_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import SEPARATOR
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import draining
+from sluicemq.kafka_io.groups.role import Takeover
+from sluicemq.kafka_io.records import record_headers
 
 log = logging.getLogger(__name__)
 

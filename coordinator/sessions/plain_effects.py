@@ -7,13 +7,13 @@ could leave routes without a session.
 import logging
 from collections.abc import Iterable
 
-from contracts import subscription_record
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.session_subscriptions import record_of
-from contracts.shared_record import is_group
 from coordinator.sessions.effects import Effect, Subscribe, Unsubscribe
-from kafkaio import Kafka, KafkaError
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.kafka_io import Kafka, KafkaError
+from sluicemq.kafka_io.writing import Record, Writer
 
 log = logging.getLogger(__name__)
 

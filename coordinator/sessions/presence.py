@@ -10,9 +10,9 @@ from collections import deque
 from itertools import chain, islice
 from operator import attrgetter
 
-from contracts.presence_record import PresenceChange
-from contracts.session_record import SessionRecord, presence_key
 from coordinator.sessions.effects import PublishPresence, Store
+from sluicemq.contracts.presence_record import PresenceChange
+from sluicemq.contracts.session_record import SessionRecord, presence_key
 
 RETRY_MS = 1_000
 """Probes prune the pending routes once a second."""

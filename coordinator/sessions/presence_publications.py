@@ -4,17 +4,17 @@ import logging
 from collections.abc import Sequence
 from itertools import repeat
 
-from contracts import presence_record
-from contracts.presence_record import PresenceChange
-from contracts.publish_record import PublishRecord, encode_headers, routes_version_header
-from contracts.record_sizes import record_bytes
 from coordinator.context import CoordinatorContext
 from coordinator.sessions.effects import Effect, PublishPresence
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
-from kafkaio.transactions import Transaction
+from sluicemq.contracts import presence_record
+from sluicemq.contracts.presence_record import PresenceChange
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers, routes_version_header
+from sluicemq.contracts.record_sizes import record_bytes
 from sluicemq.formats.headers import Headers
+from sluicemq.kafka_io.transactions import Transaction
 
 log = logging.getLogger(__name__)
 

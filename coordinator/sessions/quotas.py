@@ -5,10 +5,10 @@ Other owners' counts are those of their last transaction, so concurrent grants c
 
 from collections.abc import Callable
 
-from contracts.quotas import fits
-from contracts.session_census import Census
-from contracts.session_event import APPLICATION, ConnectRequested
-from contracts.session_record import SessionRecord
+from sluicemq.contracts.quotas import fits
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.session_event import APPLICATION, ConnectRequested
+from sluicemq.contracts.session_record import SessionRecord
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX
 
 

@@ -4,8 +4,8 @@ import logging
 from collections import Counter
 from collections.abc import Iterator, MutableMapping
 
-from contracts import session_record
-from contracts.session_record import SessionRecord
+from sluicemq.contracts import session_record
+from sluicemq.contracts.session_record import SessionRecord
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
 

@@ -15,14 +15,14 @@ import threading
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from contracts import typed_json
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import POSITIONS, PositionRecord
 from coordinator.sessions.removals import Removals
-from kafkaio import Kafka, KafkaError, KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import POSITIONS, PositionRecord
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 
 log = logging.getLogger(__name__)
 

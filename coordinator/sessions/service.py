@@ -6,7 +6,6 @@ import threading
 import time
 from collections.abc import Mapping
 
-from contracts.consumer_groups import sessions_group
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.service import ForwardingService
 from coordinator.publishing.service import PublishingService
@@ -22,9 +21,10 @@ from coordinator.sessions.transactions import Transactions
 from coordinator.sessions.will_publications import WillPublications
 from coordinator.shares.dispatcher import Dispatcher
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.groups.members import GroupDescriber, await_committed
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import START_SECONDS
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import START_SECONDS
+from sluicemq.kafka_io.groups.members import GroupDescriber, await_committed
 
 log = logging.getLogger(__name__)
 

@@ -2,8 +2,8 @@
 
 import logging
 
-from contracts.session_event import Subscription
-from contracts.session_record import decode_subscription
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.session_record import decode_subscription
 from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)

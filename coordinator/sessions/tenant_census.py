@@ -8,9 +8,9 @@ Simultaneous CONNECTs at several owners can still exceed a limit, as with the cl
 import time
 from collections.abc import Callable, Mapping
 
-from contracts import tenant_record
-from contracts.tenant_record import TenantRecords
 from coordinator.sessions.records import SessionRecords
+from sluicemq.contracts import tenant_record
+from sluicemq.contracts.tenant_record import TenantRecords
 from sluicemq.formats.mount_points import split_client_id
 
 _CHECK_SECONDS = 5.0  # between corrections of what a failed commit, a lost write or an earlier owner has left

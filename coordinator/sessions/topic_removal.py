@@ -8,10 +8,10 @@ import logging
 import time
 from collections.abc import Iterable
 
-from contracts.kafka_topics import KafkaTopics
 from coordinator.sessions.effects import Effect, RemoveTopic
-from kafkaio import Kafka, KafkaError, KafkaException
-from kafkaio.shared_clients import shared_clients
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
+from sluicemq.kafka_io.shared_clients import shared_clients
 
 log = logging.getLogger(__name__)
 

@@ -5,19 +5,6 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from contracts import (
-    command_answer,
-    persisted_record,
-    removal_record,
-    session_census,
-    session_event,
-    session_record,
-)
-from contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
-from contracts.persisted_record import EventKind
-from contracts.session_event import APPLICATION, Granted, SessionAnswer
-from contracts.session_subscriptions import portions_of
-from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
 from coordinator.sessions.effects import (
@@ -38,10 +25,23 @@ from coordinator.sessions.presence_publications import PresencePublications
 from coordinator.sessions.topic_removal import TopicRemoval
 from coordinator.sessions.will_publications import WillPublications
 from coordinator.shares.applications.requeue import returned_record
-from kafkaio import KafkaError, KafkaException, Producer, TopicPartition
-from kafkaio.clients import new_producer
-from kafkaio.groups.role import GroupBatch
-from kafkaio.transactions import Transaction
+from sluicemq.contracts import (
+    command_answer,
+    persisted_record,
+    removal_record,
+    session_census,
+    session_event,
+    session_record,
+)
+from sluicemq.contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.contracts.session_event import APPLICATION, Granted, SessionAnswer
+from sluicemq.contracts.session_subscriptions import portions_of
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import KafkaError, KafkaException, Producer, TopicPartition
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.groups.role import GroupBatch
+from sluicemq.kafka_io.transactions import Transaction
 
 log = logging.getLogger(__name__)
 

@@ -6,13 +6,13 @@ A will is written in the transaction that deletes it from the owner's state, so 
 import logging
 from collections.abc import Sequence
 
-from contracts.link.port import InboundMessage, Result
-from contracts.publish_record import RETAIN_HEADERS
-from contracts.wall_clock import epoch_ms
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.records import Prepared
 from coordinator.sessions.effects import PublishWill
-from kafkaio.transactions import Transaction
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.publish_record import RETAIN_HEADERS
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.transactions import Transaction
 
 log = logging.getLogger(__name__)
 

@@ -11,10 +11,10 @@ import heapq
 from collections.abc import Iterator
 from dataclasses import replace
 
-from contracts.deadlines import push_deadline
-from contracts.session_record import StoredWill, will_key
-from contracts.will_record import Will
 from coordinator.sessions.effects import PublishWill, Store
+from sluicemq.contracts.deadlines import push_deadline
+from sluicemq.contracts.session_record import StoredWill, will_key
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.headers import USER_PROPERTY, USER_PROPERTY_BYTES
 
 _FREE_BYTES = 1 << 10  # an ordinary will is bounded by the quota of sessions, and is never rejected

@@ -8,11 +8,11 @@ from typing import NamedTuple
 from coordinator.shares.dispatch import Deliver
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Decided, Records
-from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
-from kafkaio.clients import new_producer
-from kafkaio.producing import OnDelivery
-from kafkaio.transactions import RecordWriter
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException, Message, Producer
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.producing import OnDelivery
+from sluicemq.kafka_io.transactions import RecordWriter
 
 _CONNECT = 1.0  # seconds; if Kafka is slower, the first append waits instead
 _SETTINGS = {

@@ -13,16 +13,16 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import NamedTuple
 
-from contracts import shared_record
 from coordinator.shares.dispatch import Deliver
 from coordinator.shares.partition import Checkpoint, DispatchedPartition
 from coordinator.shares.writing import Decided, Records
 from coordinator.subscriptions.groups import Member
 from coordinator.subscriptions.view import SubscriptionView
-from kafkaio import TopicPartition
-from kafkaio.groups.role import GroupBatch
-from kafkaio.transactions import Transaction
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts import shared_record
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import TopicPartition
+from sluicemq.kafka_io.groups.role import GroupBatch
+from sluicemq.kafka_io.transactions import Transaction
 
 INTERVAL = 1.0
 """Seconds that a position waits for its commit."""

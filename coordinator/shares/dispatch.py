@@ -13,10 +13,11 @@ The group's strategy chooses among online members. The first persistent member t
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from contracts.probe_record import is_answer
-from contracts.routed_record import decode_route
-from contracts.share_strategies import UNKNOWN, Origin, Strategies, Strategy
-from contracts.shared_record import (
+from coordinator.subscriptions.groups import Member, receivers
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.share_strategies import UNKNOWN, Origin, Strategies, Strategy
+from sluicemq.contracts.shared_record import (
     DispatchState,
     RecordHeaders,
     decode_origin,
@@ -24,7 +25,6 @@ from contracts.shared_record import (
     is_group,
     is_of_dispatcher,
 )
-from coordinator.subscriptions.groups import Member, receivers
 from sluicemq.formats.errors import RecordError
 
 MembersOf = Callable[[str], Sequence[Member]]

@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from typing import NamedTuple, override
 
-from contracts.consumer_groups import shares_group
 from coordinator.background_reads import BackgroundReads
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.backlogs import Backlogs
@@ -30,9 +29,10 @@ from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Decided, Records
 from coordinator.subscriptions.groups import Member
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
-from kafkaio.groups.worker import GroupWorker
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts.consumer_groups import shares_group
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
+from sluicemq.kafka_io.groups.worker import GroupWorker
 
 _IDLE = 0.5  # seconds that a poll may wait; stopping and the last commit depend on it
 _SOON = 0.05  # the same while messages are parked, whose members may reconnect

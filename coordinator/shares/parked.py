@@ -14,10 +14,10 @@ from itertools import islice, takewhile
 
 from pyroaring import BitMap64
 
-from contracts.overflow import Overflow
-from contracts.persisted_record import MESSAGE_BYTES, Message
 from coordinator.forwarding.backlogs import Backlogs
 from coordinator.shares.dispatch import SharedMessage
+from sluicemq.contracts.overflow import Overflow
+from sluicemq.contracts.persisted_record import MESSAGE_BYTES, Message
 
 PORTION, PORTION_BYTES = 4_000, 4 << 20
 """Of one read, and so of one transaction. It has more messages than a batch can park meanwhile."""

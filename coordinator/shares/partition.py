@@ -5,14 +5,14 @@ import secrets
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from contracts import shared_record
-from contracts.share_strategies import Strategies
 from coordinator.shares.dispatch import Dispatch, Park, Write, is_repeatable
 from coordinator.shares.parked import REMEMBERED_BYTES, ParkedQueue
-from kafkaio import Message
-from kafkaio.batches import offset_of
-from kafkaio.records import record_headers
+from sluicemq.contracts import shared_record
+from sluicemq.contracts.share_strategies import Strategies
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.records import record_headers
 
 log = logging.getLogger(__name__)
 

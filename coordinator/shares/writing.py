@@ -3,16 +3,16 @@
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-from contracts import persisted_record, session_event, shared_record
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.persisted_record import EventKind
 from coordinator.node_topics import node_topic
 from coordinator.shares.dispatch import Deliver, Mark, Park, Report, Unpark, Write
 from coordinator.shares.partition import DispatchedPartition
-from kafkaio import KafkaError, Message
-from kafkaio.destinations import Destinations
-from kafkaio.producing import OnDelivery
-from kafkaio.transactions import RecordWriter
+from sluicemq.contracts import persisted_record, session_event, shared_record
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.destinations import Destinations
+from sluicemq.kafka_io.producing import OnDelivery
+from sluicemq.kafka_io.transactions import RecordWriter
 
 Decided = Sequence[tuple[DispatchedPartition, Sequence[Write]]]
 """Partitions and their writes."""

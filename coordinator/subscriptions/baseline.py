@@ -8,14 +8,14 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
-from contracts import state_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import COMBINED, GatewayState
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import first_ends
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts import state_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import COMBINED, GatewayState
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import first_ends
+from sluicemq.kafka_io.ranges import RangeReader
 
 MOST_PENDING_RECORDS = 200_000
 """Records after the reported table that are loaded as pending routes, which take about 1 KiB for each."""

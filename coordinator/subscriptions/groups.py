@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
-from contracts.session_event import APPLICATION
-from contracts.shared_record import is_group
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
+from sluicemq.contracts.session_event import APPLICATION
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,15 +18,15 @@ import math
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
-from contracts.kafka_topics import application_suffix
-from contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
-from contracts.record_sizes import MIN_ROUTES_ROOM
-from contracts.route_table import APP, DEVICE, NODE, NODE0, takes
-from kafkaio.recipient_lists import NO_LISTS, RecipientLists
+from sluicemq.contracts.kafka_topics import application_suffix
+from sluicemq.contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
+from sluicemq.contracts.record_sizes import MIN_ROUTES_ROOM
+from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, takes
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.mount_points import TENANT_TOPIC_PREFIX
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
+from sluicemq.kafka_io.recipient_lists import NO_LISTS, RecipientLists
 
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
 SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
@@ -35,7 +35,7 @@ _LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
 _MOST_OVERTAKING = 10_000  # half of what `RecentSubscriptions` remembers
 
 Target = tuple[str, str]
-"""(kind, node id or client id), as in contracts.route_table."""
+"""(kind, node id or client id), as in sluicemq.contracts.route_table."""
 Positions = Mapping[int, int]
 """An offset for each partition of the subscription log."""
 _SYSTEM_ROOTS = (SYSTEM_PREFIX, TENANT_TOPIC_PREFIX)
@@ -117,7 +117,7 @@ class PendingRoutes:
             offset: The subscription's offset, which all its routes share.
             filter: Without share prefix.
             node: The target: a node id, or a client id.
-            kind: As in contracts.route_table.
+            kind: As in sluicemq.contracts.route_table.
         """
         self._invalidate(filter)
         targets = self._targets.get(filter)

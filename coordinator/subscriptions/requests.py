@@ -4,8 +4,12 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
 
-from contracts.link.port import Log, Result
-from contracts.link.subscriptions import (
+from coordinator.logs import Logs
+from coordinator.services import Answer, Peer, Services
+from coordinator.subscriptions.locations import Location
+from coordinator.subscriptions.state import SubscriptionState
+from sluicemq.contracts.link.port import Log, Result
+from sluicemq.contracts.link.subscriptions import (
     CheckClaim,
     CheckSubscriptions,
     ClaimChecked,
@@ -15,16 +19,12 @@ from contracts.link.subscriptions import (
     SubscriptionsContradicted,
     key_batches,
 )
-from coordinator.logs import Logs
-from coordinator.services import Answer, Peer, Services
-from coordinator.subscriptions.locations import Location
-from coordinator.subscriptions.state import SubscriptionState
 
 _TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
 
 
 class SubscriptionRequests:
-    """The coordinator's side of `contracts.link.subscriptions`."""
+    """The coordinator's side of `sluicemq.contracts.link.subscriptions`."""
 
     def __init__(
         self,

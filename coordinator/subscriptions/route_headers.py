@@ -4,8 +4,6 @@ import asyncio
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 
-from contracts import retained_record
-from contracts.record_sizes import room_for_routes
 from coordinator.subscriptions.pending_routes import (
     SMALL_HEADER_BYTES,
     PendingRoutes,
@@ -13,7 +11,9 @@ from coordinator.subscriptions.pending_routes import (
     RoutesTooLargeError,
 )
 from coordinator.subscriptions.view import SubscriptionView
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.record_sizes import room_for_routes
+from sluicemq.kafka_config.errors import KafkaNotReadyError
 
 _STEP = 10.0  # seconds for the event loop to answer
 _BATCH_BYTES = 32 << 20  # of headers in one transaction; further large ones wait for the next

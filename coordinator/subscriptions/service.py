@@ -8,7 +8,6 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable
 
-from contracts.retained_record import subscriptions_header
 from coordinator.context import CoordinatorContext
 from coordinator.subscriptions.baseline import Baseline, read_baseline
 from coordinator.subscriptions.locations import Location
@@ -17,10 +16,11 @@ from coordinator.subscriptions.route_headers import RouteHeaders
 from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
 from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
-from kafkaio import Message
-from kafkaio.barrier import LogBarrier
-from kafkaio.records import position_of
-from kafkaio.tail import LogTail
+from sluicemq.contracts.retained_record import subscriptions_header
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.barrier import LogBarrier
+from sluicemq.kafka_io.records import position_of
+from sluicemq.kafka_io.tail import LogTail
 
 
 class SubscriptionService:

@@ -3,20 +3,20 @@
 import logging
 from collections.abc import Iterable, Iterator
 
-from contracts import subscription_record
-from contracts.link.subscriptions import checksum_of
-from contracts.route_table import routes_of
-from contracts.subscription_record import HELD, NODE_KIND, SubscriptionRecord, node_of_plain_device
 from coordinator.subscriptions.baseline import Baseline
 from coordinator.subscriptions.groups import ShareGroups
 from coordinator.subscriptions.locations import Location, Locations
 from coordinator.subscriptions.pending_routes import PendingRoutes
-from kafkaio import Message
-from kafkaio.batches import last_per_key, offset_of
-from kafkaio.recipient_lists import NO_LISTS, RecipientLists
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.link.subscriptions import checksum_of
+from sluicemq.contracts.route_table import routes_of
+from sluicemq.contracts.subscription_record import HELD, NODE_KIND, SubscriptionRecord, node_of_plain_device
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive
-from telemetry.counters import Counters
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import last_per_key, offset_of
+from sluicemq.kafka_io.recipient_lists import NO_LISTS, RecipientLists
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

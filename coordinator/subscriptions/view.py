@@ -6,11 +6,11 @@ import time
 from collections.abc import Callable
 
 from coordinator.subscriptions.groups import ShareGroups
-from kafkaio import Kafka
-from kafkaio.offsets import Offsets
-from kafkaio.tail import LogTail
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.tail import LogTail
 
 _POLL = 0.1  # seconds between checks for shutdown
 

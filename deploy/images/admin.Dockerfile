@@ -5,17 +5,11 @@ ARG PYTHON=python:3.14.8-slim-trixie
 FROM ${PYTHON} AS build
 WORKDIR /source
 COPY pyproject.toml setup.cfg README.md spark-defaults.conf ./
-COPY configuration/ configuration/
-COPY contracts/ contracts/
 COPY coordinator/ coordinator/
 COPY edge/ edge/
-COPY identity/ identity/
 COPY routing/ routing/
 COPY sinks/ sinks/
 COPY sluicemq/ sluicemq/
-COPY stores/ stores/
-COPY kafkaio/ kafkaio/
-COPY telemetry/ telemetry/
 COPY admin/ admin/
 COPY bench/ bench/
 COPY deploy/install.sh deploy/constraints.txt ./

@@ -29,7 +29,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.formats.headers import USER_PROPERTY_BYTES
-from telemetry.stall_watchdog import StallWatchdog
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access

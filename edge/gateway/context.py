@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass, field
 
-from contracts.link.port import Link
 from edge.gateway.link.clock import ClusterClock
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.settings.config import GatewayConfig
 from edge.gateway.spool.spool import Spool
-from telemetry.counters import Counters
+from sluicemq.contracts.link.port import Link
+from sluicemq.telemetry.counters import Counters
 
 
 @dataclass

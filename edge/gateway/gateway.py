@@ -7,7 +7,6 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import TYPE_CHECKING
 
-from contracts.link.leases import LeaseExpired
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connection_events import ConnectionEvents
 from edge.gateway.connections.connection import Connection, Outbox
@@ -30,11 +29,12 @@ from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing
 from edge.mqtt.events import ConnectReceived
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.announcements import announce
-from telemetry.disk_reserve import DiskReserve
-from telemetry.node.indicators import Indicators, admission_indicators, quota_indicators
-from telemetry.stall_watchdog import StallWatchdog, freeze_limit
+from sluicemq.contracts.link.leases import LeaseExpired
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.telemetry.announcements import announce
+from sluicemq.telemetry.disk_reserve import DiskReserve
+from sluicemq.telemetry.node.indicators import Indicators, admission_indicators, quota_indicators
+from sluicemq.telemetry.stall_watchdog import StallWatchdog, freeze_limit
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access

@@ -5,7 +5,6 @@ import uuid
 from collections.abc import Callable
 from contextlib import AsyncExitStack
 
-from contracts.link.leases import LeaseExpired
 from edge.gateway.context import EdgeContext
 from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.gateway import Edge
@@ -17,10 +16,11 @@ from edge.gateway.link.remote import RemoteLink, Superseded
 from edge.gateway.link.tuning import uplink_appender
 from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.role_topics import create_edge_topics
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.counters import Counters
-from telemetry.node.indicators import Indicators
+from sluicemq.contracts.link.leases import LeaseExpired
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io.role_topics import create_edge_topics
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.node.indicators import Indicators
 
 
 class RemoteEdge:

@@ -9,9 +9,6 @@ from dataclasses import replace
 from functools import partial
 from typing import override
 
-from configuration.integrations.bridge import Bridge, Broker
-from contracts.dead_letter import INBOUND, Document
-from contracts.session_event import NEVER
 from edge.integrations.connection import Connection
 from edge.integrations.echoes import Echoes
 from edge.integrations.endpoint import Endpoint
@@ -27,8 +24,11 @@ from edge.mqtt.packets import Connect, Publish, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.configuration.integrations.bridge import Bridge, Broker
+from sluicemq.contracts.dead_letter import INBOUND, Document
+from sluicemq.contracts.session_event import NEVER
 from sluicemq.formats.topics import parse_share
-from telemetry.integrations import RUNNING, IntegrationStats
+from sluicemq.telemetry.integrations import RUNNING, IntegrationStats
 
 _CATCH_UP_SECONDS = 30.0
 # In seconds. Such a session holds nothing, but shows whether the broker has lost its state.

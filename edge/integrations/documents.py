@@ -2,10 +2,10 @@
 
 import secrets
 
-from contracts.dead_letter import Document
-from contracts.integration_session import id_and_time
-from contracts.wall_clock import epoch_ms
 from edge.integrations.receiver import Message
+from sluicemq.contracts.dead_letter import Document
+from sluicemq.contracts.integration_session import id_and_time
+from sluicemq.contracts.wall_clock import epoch_ms
 
 
 def document_of(message: Message) -> Document:

@@ -6,14 +6,14 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from configuration.errors import ConfigurationError
-from configuration.integrations.bridge import Broker, BrokerUrl
-from configuration.integrations.values import Tls
-from configuration.tls import client_context
 from edge.integrations.connection import Connection
 from edge.integrations.errors import IntegrationError
 from edge.integrations.websocket import WebSocketClient
 from edge.mqtt.packets import Connect, Publish
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.integrations.bridge import Broker, BrokerUrl
+from sluicemq.configuration.integrations.values import Tls
+from sluicemq.configuration.tls import client_context
 from sluicemq.formats.text_files import TextFileError, read_text
 
 _CONNECT_SECONDS = 10.0

@@ -5,7 +5,7 @@ IntegrationError           the attempt has failed, and is repeated
 └── RejectedError          no attempt can deliver this message
 """
 
-from contracts.admin_error import AdminError
+from sluicemq.contracts.admin_error import AdminError
 
 
 class IntegrationError(AdminError):

@@ -16,9 +16,6 @@ from contextlib import closing
 from dataclasses import replace
 from typing import NoReturn
 
-from configuration.integrations.bridge import Broker
-from contracts import integration_session
-from contracts.session_event import NEVER
 from edge.integrations.connection import Connection, reason_text
 from edge.integrations.endpoint import Endpoint
 from edge.integrations.errors import ConnectionEndedError, IntegrationError
@@ -31,8 +28,11 @@ from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
+from sluicemq.configuration.integrations.bridge import Broker
+from sluicemq.contracts import integration_session
+from sluicemq.contracts.session_event import NEVER
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX
-from telemetry.integrations import STANDBY, STARTING, IntegrationStats
+from sluicemq.telemetry.integrations import STANDBY, STARTING, IntegrationStats
 
 STANDBY_SECONDS = 1.0
 """How often a standby asks for the exclusive subscription."""

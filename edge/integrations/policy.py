@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from edge.integrations import retries
 from edge.integrations.allowance import Allowance
 from edge.integrations.refusals import Refusal, Scope
-from telemetry.integrations import IntegrationStats
+from sluicemq.telemetry.integrations import IntegrationStats
 
 PATIENCE_SECONDS = 20.0
 """How long a suspect fails before it is diverted. This outlasts a deploy or a reload of access rules."""

@@ -6,18 +6,18 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from contracts.dead_letter import RESENT_SOURCE, Document, split_origin
-from contracts.integration_session import (
+from edge.integrations.connection import Connection
+from edge.mqtt.packets import Publish
+from edge.mqtt.properties import NO_PROPERTIES, Properties
+from sluicemq.contracts.dead_letter import RESENT_SOURCE, Document, split_origin
+from sluicemq.contracts.integration_session import (
     CONNACK_PROPERTY,
     IN_FLIGHT_BYTES,
     KEEP_CODE,
     POSITION_PROPERTY,
     queue_offset,
 )
-from edge.integrations.connection import Connection
-from edge.mqtt.packets import Publish
-from edge.mqtt.properties import NO_PROPERTIES, Properties
-from telemetry.integrations import IntegrationStats
+from sluicemq.telemetry.integrations import IntegrationStats
 
 WINDOW = 1_000
 """The Receive Maximum, unless the messages are large."""

@@ -11,14 +11,14 @@ from urllib.parse import quote
 import httpx
 import msgspec
 
-from configuration.errors import ConfigurationError
-from configuration.integrations.values import Secret
-from configuration.integrations.webhook import PROPERTY_PREFIX, Webhook
-from contracts.dead_letter import Document
 from edge.integrations.errors import RejectedError
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.integrations.values import Secret
+from sluicemq.configuration.integrations.webhook import PROPERTY_PREFIX, Webhook
+from sluicemq.contracts.dead_letter import Document
 from sluicemq.formats.patterns import Template
 from sluicemq.formats.topics import matches
-from telemetry.version import installed_version
+from sluicemq.telemetry.version import installed_version
 
 MAX_HEAD_LENGTH = 16_384
 """The length of the URL and headers. Beyond their limit some servers just close, which is retried for ever."""

@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable
 from typing import NoReturn
 
 from edge.integrations.errors import IntegrationError
-from sluicemq.kafka.timeouts import Backoff
-from telemetry.integrations import IntegrationStats
+from sluicemq.kafka_config.timeouts import Backoff
+from sluicemq.telemetry.integrations import IntegrationStats
 
 FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS = 0.25, 15.0
 RECONNECT_SECONDS = 1.2

@@ -4,7 +4,6 @@ from collections.abc import Callable
 
 import msgspec
 
-from contracts.dead_letter import DEAD_LETTER_PROPERTY, INBOUND, OUTBOUND
 from edge.integrations.connection import Connection
 from edge.integrations.documents import document_of
 from edge.integrations.errors import IntegrationError
@@ -14,7 +13,8 @@ from edge.integrations.sender import EXPIRED, Publication, Sender
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.wire import UNLIMITED_PACKET_SIZE
-from telemetry.integrations import TOPIC, IntegrationStats
+from sluicemq.contracts.dead_letter import DEAD_LETTER_PROPERTY, INBOUND, OUTBOUND
+from sluicemq.telemetry.integrations import TOPIC, IntegrationStats
 
 _HEADER_BYTES = 128  # of a dead letter's packet, besides its topic
 

@@ -9,7 +9,7 @@ from edge.integrations.errors import ConnectionEndedError, IntegrationError
 from edge.integrations.refusals import may_concern_filter
 from edge.mqtt.packets import Subscription
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.integrations import FILTER, IntegrationStats
+from sluicemq.telemetry.integrations import FILTER, IntegrationStats
 
 _FILTERS_PER_PACKET = 8  # AWS IoT Core closes the connection on more
 _SECONDS_PER_PACKET = 0.25  # Azure Event Grid allows five a second

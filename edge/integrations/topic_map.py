@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable
 from functools import lru_cache
 from typing import Literal, NamedTuple
 
-from configuration.integrations.bridge import BridgedTopics
 from edge.integrations.errors import RejectedError
+from sluicemq.configuration.integrations.bridge import BridgedTopics
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import covers, matches, parse_exclusive, parse_share, validate_topic
 

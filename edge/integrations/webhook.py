@@ -11,8 +11,6 @@ from typing import NoReturn, override
 
 import httpx
 
-from configuration.integrations.bridge import Broker
-from configuration.integrations.webhook import Webhook
 from edge.integrations import retries
 from edge.integrations.documents import document_of
 from edge.integrations.endpoint import tls_context
@@ -27,9 +25,11 @@ from edge.integrations.sender import EXPIRED
 from edge.integrations.topic_map import cached_by_topic
 from edge.mqtt.packets import Subscription
 from edge.pacing import Pace
+from sluicemq.configuration.integrations.bridge import Broker
+from sluicemq.configuration.integrations.webhook import Webhook
 from sluicemq.formats.topics import matches
-from sluicemq.kafka.timeouts import Backoff
-from telemetry.integrations import RUNNING, IntegrationStats
+from sluicemq.kafka_config.timeouts import Backoff
+from sluicemq.telemetry.integrations import RUNNING, IntegrationStats
 
 MAX_BATCH_BYTES = 1 << 20
 BATCH_WAIT_SECONDS = 0.01

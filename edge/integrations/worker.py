@@ -9,23 +9,23 @@ from functools import partial
 
 import uvloop
 
-from configuration.errors import ConfigurationError
-from configuration.integrations.file import Integrations
-from contracts import state_record
-from contracts.kafka_topics import KafkaTopics
 from edge.integrations.bridge import BridgeIntegration
 from edge.integrations.integration import Integration
 from edge.integrations.retries import until_first
 from edge.integrations.webhook import WebhookIntegration
-from kafkaio import Kafka, KafkaException
-from kafkaio.clients import new_best_effort_producer
-from kafkaio.offsets import Offsets
-from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
-from telemetry.addresses import Address
-from telemetry.announcements import announce
-from telemetry.integrations import STARTING, IntegrationCollector
-from telemetry.registry import process_registry
-from telemetry.server import serving
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.integrations.file import Integrations
+from sluicemq.contracts import state_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.clients import new_best_effort_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.state_reporter import INTERVAL_SECONDS, StateReporter
+from sluicemq.telemetry.addresses import Address
+from sluicemq.telemetry.announcements import announce
+from sluicemq.telemetry.integrations import STARTING, IntegrationCollector
+from sluicemq.telemetry.registry import process_registry
+from sluicemq.telemetry.server import serving
 
 _KAFKA_SECONDS = 2.0
 _POLL_SECONDS = 0.05

@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.probe_record import PROBE_KIND
 from routing.columns.caching import built_once
 from routing.columns.offsets import has_reached
 from routing.failures import FENCED
+from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.formats import headers as h
 
 

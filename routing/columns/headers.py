@@ -7,13 +7,13 @@ disable code generation for their operator. Only `qos` can be anywhere; it is lo
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.routed_record import ROUTED_HEADERS
 from sluicemq.columns.headers import HEADERS_DDL as HEADERS_DDL
 from sluicemq.columns.headers import has_routes as has_routes
 from sluicemq.columns.headers import header as header
 from sluicemq.columns.headers import header_bytes as header_bytes
 from sluicemq.columns.headers import in_band_routes as in_band_routes
 from sluicemq.columns.headers import known_headers as known_headers
+from sluicemq.contracts.routed_record import ROUTED_HEADERS
 from sluicemq.formats import headers as h
 
 
@@ -38,14 +38,14 @@ def is_acknowledged(headers: Column) -> Column:
 
 
 def routed_headers(topic: Column, partition: Column, offset: Column, filter: Column) -> Column:
-    """The headers that end a routed record (contracts.routed_record)."""
+    """The headers that end a routed record (sluicemq.contracts.routed_record)."""
     id = F.concat_ws(":", partition.cast("string"), offset.cast("string"))
     values = dict(zip(ROUTED_HEADERS, (topic, id, filter), strict=True))
     return F.array(*(header(name, value) for name, value in values.items()))
 
 
 def answer_headers(generation: int | Column, table_partition: Column, table_version: Column) -> Column:
-    """The headers of a probe answer (contracts.probe_record), which precede `routed_headers`."""
+    """The headers of a probe answer (sluicemq.contracts.probe_record), which precede `routed_headers`."""
     return F.array(
         header(h.GENERATION, F.lit(generation).cast("string")),
         header(h.TABLE_PARTITION, table_partition.cast("string")),

@@ -16,9 +16,6 @@ from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
-from kafkaio import KafkaConnection
 from routing.errors import RoutingError
 from routing.failures import Failure
 from routing.hooks.hooks import Hooks
@@ -28,9 +25,12 @@ from routing.routes.kafka import RouteLog
 from routing.transforms.publishes import read_publishes
 from sluicemq.columns.filters import NamedFilter
 from sluicemq.columns.messages import without_probes
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import ContractError
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import KafkaConnection
 
 SEARCHED_RECORDS = 100_000
 """How far back each partition is searched."""
@@ -52,7 +52,7 @@ def effects(hooks: Hooks, records: DataFrame) -> list[dict[str, Any]]:
     """For each message, oldest first, what the hooks do to it.
 
     That is `published`, `routed` (None if dropped), the output of rules in `derived`,
-    and the hooks that fail on it in `failures` (contracts.hook_failure_record).
+    and the hooks that fail on it in `failures` (sluicemq.contracts.hook_failure_record).
     """
     rules = {rule.number: rule for rule in hooks.configuration.rules}
     routed: dict[tuple[int, int], dict[str, Any]] = {}

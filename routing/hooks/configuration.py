@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from configuration.toml_syntax import TomlError, parse_toml
-from contracts.routed_record import MAX_RULES
 from routing.errors import HooksError
+from sluicemq.configuration.toml_syntax import TomlError, parse_toml
+from sluicemq.contracts.routed_record import MAX_RULES
 from sluicemq.formats.text_files import MIB, TextFileError, read_text
 
 DROP, SKIP = "drop", "skip"

@@ -10,16 +10,16 @@ from dataclasses import dataclass, replace
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from contracts import hook_failure_record
-from contracts.drop_record import HOOK_FAILURE, Drop
-from contracts.hook_failure_record import HookFailure
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import HookState
-from kafkaio import Kafka
 from routing.hooks.configuration import DROP, HooksConfiguration
 from routing.report_log import ReportLog
-from telemetry.escaping import printable
-from telemetry.health import Failure
+from sluicemq.contracts import hook_failure_record
+from sluicemq.contracts.drop_record import HOOK_FAILURE, Drop
+from sluicemq.contracts.hook_failure_record import HookFailure
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import HookState
+from sluicemq.kafka_io import Kafka
+from sluicemq.telemetry.escaping import printable
+from sluicemq.telemetry.health import Failure
 
 WARNING_SECONDS = 300.0
 """How long status shows a hook's last failure."""

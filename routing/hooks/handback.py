@@ -1,4 +1,4 @@
-"""Hands to the coordinators what only they can finish (contracts.hooked_record).
+"""Hands to the coordinators what only they can finish (sluicemq.contracts.hooked_record).
 
 A message that keeps its topic is delivered at once, because its in-band routes are still the right ones. If a
 coordinator has left its RETAIN to the hooks, a copy goes back too. A message on another topic only goes back.
@@ -7,16 +7,16 @@ coordinator has left its RETAIN to the hooks, a copy goes back too. A message on
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts import retained_record
-from contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, REVIEW_PREFIX, REVIEWED, SETTLE
-from contracts.publish_record import RouteHit, routes_header
-from contracts.route_table import KAFKA
-from contracts.routed_record import RULES
 from routing.hooks.messages import ORIGINAL
 from routing.hooks.reports import KAFKA_ONLY
 from routing.transforms.publishes import read_publishes
 from sluicemq.columns.header_values import has_header
 from sluicemq.columns.headers import HEADERS_DDL, header
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, REVIEW_PREFIX, REVIEWED, SETTLE
+from sluicemq.contracts.publish_record import RouteHit, routes_header
+from sluicemq.contracts.route_table import KAFKA
+from sluicemq.contracts.routed_record import RULES
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_PUBLISH_RECORD_BYTES

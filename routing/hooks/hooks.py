@@ -8,7 +8,6 @@ from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.kafka_topics import KafkaTopics
 from routing.errors import HooksError
 from routing.hooks.analysis import describe_error, lenient
 from routing.hooks.certificates import as_births, as_certificates
@@ -19,6 +18,7 @@ from routing.hooks.rules import apply_rules
 from routing.hooks.transformations import handle_failures, load_lookup, transform
 from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.columns.offsets import before_offsets
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _RECORDS_DDL = (
     f"key binary, value binary, headers {HEADERS_DDL}, partition int, offset bigint, timestamp timestamp"
@@ -46,7 +46,7 @@ class Hooks:
     replaced: tuple[ReplacedHooks, ...] = ()
     """Oldest first."""
     reports_to: str | None = None
-    """The Kafka topic for reports of failures (contracts.hook_failure_record); None: there are no reports."""
+    """The Kafka topic for reports of failures (sluicemq.contracts.hook_failure_record); None: there are no reports."""
 
     @classmethod
     def load(cls, spark: SparkSession, file: Path, topics: KafkaTopics) -> Hooks:

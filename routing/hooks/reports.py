@@ -1,10 +1,10 @@
-"""The rows by which a task reports that a hook has failed (contracts.hook_failure_record)."""
+"""The rows by which a task reports that a hook has failed (sluicemq.contracts.hook_failure_record)."""
 
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.route_table import KAFKA
 from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.contracts.route_table import KAFKA
 from sluicemq.formats.message_table import ROUTES_DDL
 
 KAFKA_ONLY = "\0\0"

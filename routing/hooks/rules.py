@@ -12,8 +12,6 @@ from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.route_table import KAFKA
-from contracts.routed_record import RULE_STRIDE, RULES
 from routing.errors import HooksError
 from routing.hooks.analysis import analyzed, column, describe_error, kind, members, parse
 from routing.hooks.attempts import attempt
@@ -22,6 +20,8 @@ from routing.hooks.guarding import reject_functions
 from routing.hooks.messages import ORIGINAL, SOURCE, WRITABLE, is_topic, with_properties
 from routing.hooks.reports import KAFKA_ONLY, as_report
 from routing.transforms.publishes import has_room
+from sluicemq.contracts.route_table import KAFKA
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 

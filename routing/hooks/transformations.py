@@ -8,7 +8,6 @@ from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.hook_failure_record import INVALID_TOPIC, TOO_LARGE
 from routing.errors import HooksError
 from routing.hooks.analysis import (
     analyzed,
@@ -27,6 +26,7 @@ from routing.hooks.messages import PUBLISH, SOURCE, WRITABLE, as_publishes
 from routing.hooks.reports import as_report
 from routing.hooks.rewriting import ERROR, attempted
 from routing.transforms.publishes import has_room
+from sluicemq.contracts.hook_failure_record import INVALID_TOPIC, TOO_LARGE
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 MESSAGES = "messages"

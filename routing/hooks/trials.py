@@ -1,4 +1,4 @@
-"""Tries the running hooks on a few messages, for the console and `sluicemq explain` (contracts.hook_trial).
+"""Tries the running hooks on a few messages, for the console and `sluicemq explain` (sluicemq.contracts.hook_trial).
 
 A real-time task tells the driver nothing before it ends, so counting in the query would cost a Kafka record for every
 message. A trial is a small batch job beside the query instead, and runs only while somebody asks.
@@ -17,17 +17,6 @@ from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 
-from contracts import hook_failure_record, hook_trial, publish_record, typed_json
-from contracts.hook_trial import HookCounts, TrialResult, TrialWanted
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.routed_record import RULE_STRIDE, RULES, is_of_rule
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of, record_headers
-from kafkaio.writing import driver_writer
 from routing.failures import Failure
 from routing.hooks.configuration import HooksConfiguration, Rule, Transformation
 from routing.hooks.hooks import Hooks
@@ -35,7 +24,18 @@ from routing.hooks.reports import KAFKA_ONLY
 from routing.report_log import ReportLog
 from routing.routes.datasource import MqttRoutes
 from routing.sources import register_sources
+from sluicemq.contracts import hook_failure_record, hook_trial, publish_record, typed_json
+from sluicemq.contracts.hook_trial import HookCounts, TrialResult, TrialWanted
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, is_of_rule
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import USER_PROPERTY
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.kafka_io.writing import driver_writer
 
 SAMPLE_MESSAGES = 1_000
 SAMPLE_BYTES = 8 << 20

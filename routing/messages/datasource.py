@@ -22,8 +22,6 @@ from pyspark.sql.datasource import (
 from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import BinaryType, NullType, StringType, StructType
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
 from routing.connection_options import check_options, load_connection
 from routing.messages.inbox import check_inbox
 from routing.messages.rows import message_rows
@@ -33,10 +31,12 @@ from routing.routes.log_stream import LogPart, LogStreamReader
 from routing.routes.views import batches_of
 from sluicemq.columns.filters import NamedFilter
 from sluicemq.columns.published import published_columns
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_table import MESSAGES_TABLE_DDL
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.formats.topics import matches
+from sluicemq.kafka_io import Kafka
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -1,12 +1,12 @@
 """What both writers of `tbmq.msg.inbox` ask Kafka before they publish."""
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import packet_limit
-from kafkaio import Kafka
-from kafkaio.preflight import check_access
-from kafkaio.record_limits import record_limit
 from routing.routes.kafka import RouteLog
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_sizes import packet_limit
 from sluicemq.formats.message_topics import MAX_PUBLISH_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.record_limits import record_limit
 
 
 def check_inbox(kafka: Kafka, topics: KafkaTopics) -> int:

@@ -7,16 +7,16 @@ from typing import Any
 from pyspark.sql import Row
 from pyspark.sql.datasource import DataSourceStreamWriter, DataSourceWriter, WriterCommitMessage
 
-from contracts.delayed_record import parse_delayed
-from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, MessageProperties, property_headers
-from kafkaio import Kafka, KafkaError, KafkaException
-from kafkaio.clients import new_producer
-from kafkaio.producing import produce_blocking
 from sluicemq.columns.published import HIGHEST, REJECTION
+from sluicemq.contracts.delayed_record import parse_delayed
+from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, MessageProperties, property_headers
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, MAX_TOPIC_BYTES, validate_topic
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.producing import produce_blocking
 
 _PRODUCER = {"message.timeout.ms": 120_000, "message.max.bytes": LARGEST_RECORD_BYTES, "linger.ms": 5}
 

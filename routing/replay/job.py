@@ -15,10 +15,6 @@ from typing import Any
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
-from configuration.arguments import parse_configured
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.arguments import add_kafka_options, parsed_kafka
-from kafkaio.preflight import check_access
 from routing.errors import RoutingError
 from routing.failures import Failure
 from routing.replay.replay import Replay, replayed
@@ -26,13 +22,17 @@ from routing.replay.run import ReplayRequest, run_replay
 from routing.replay.table import ChosenTable, choose_table
 from routing.routes.assumptions import Assumptions
 from routing.transforms.explained import explain_clients, explain_targets
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.formats.text_files import read_text
-from sluicemq.kafka.errors import KafkaIOError
-from telemetry.background import exiting_on_failure
-from telemetry.spark_job import log_spark_errors
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.telemetry.background import exiting_on_failure
+from sluicemq.telemetry.spark_job import log_spark_errors
 
 ENDED = "REPLAY ENDED"
 """Printed on standard output when everything is written."""

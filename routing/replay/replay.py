@@ -11,9 +11,6 @@ from pathlib import Path
 
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka, KafkaConnection
-from kafkaio.preflight import check_access
 from routing.pipeline import route
 from routing.replay.records import read_archive, read_range
 from routing.replay.table import ChosenTable, Rows, assume, choose_table
@@ -22,8 +19,11 @@ from routing.size_guard import SizeLimits
 from routing.transforms.explained import explain_clients, explain_targets
 from routing.transforms.in_band import drop_in_band
 from sluicemq.columns.messages import without_probes
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition, PositionLike
+from sluicemq.kafka_io import Kafka, KafkaConnection
+from sluicemq.kafka_io.preflight import check_access
 
 GENERATION = 0
 """No router uses this number. It would appear only in probe answers, and probes are not replayed."""

@@ -15,10 +15,6 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio import Kafka
-from kafkaio.record_limits import record_limit
-from kafkaio.topics import create_topics
 from routing.errors import ReplayError
 from routing.pipeline import route
 from routing.records import sink_options, stream_publishes, write_records
@@ -29,7 +25,11 @@ from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
 from routing.size_guard import SizeLimits
 from sluicemq.columns.offsets import before_offsets
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.formats.positions import LogPosition
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.record_limits import record_limit
+from sluicemq.kafka_io.topics import create_topics
 
 _FILE, _ROUTES, _CHECKPOINT = "replay.json", "routes", "query"
 _WATCH_SECONDS = 0.5

@@ -9,9 +9,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from contracts.application_shares import share_target
-from contracts.kafka_topics import application_suffix, subscription_partition, validate_node
-from contracts.subscription_record import (
+from routing.errors import ChangeError
+from routing.routes.changes import Latest
+from sluicemq.contracts.application_shares import share_target
+from sluicemq.contracts.kafka_topics import application_suffix, subscription_partition, validate_node
+from sluicemq.contracts.subscription_record import (
     APPLICATION_KIND,
     DEVICE_KIND,
     NODE_KIND,
@@ -21,8 +23,6 @@ from contracts.subscription_record import (
     encode_key,
     encode_value,
 )
-from routing.errors import ChangeError
-from routing.routes.changes import Latest
 from sluicemq.formats.errors import ContractError, RecordError, TopicError
 from sluicemq.formats.topics import canonical_filter, parse_share, validate_filter
 
@@ -38,7 +38,7 @@ class Assumptions:
     """A list of changes; the last one for a subscription wins."""
 
     records: tuple[tuple[str, str | None], ...] = ()
-    """(key, value) of contracts.subscription_record, as text; None unsubscribes."""
+    """(key, value) of sluicemq.contracts.subscription_record, as text; None unsubscribes."""
 
     @classmethod
     def of(
@@ -48,7 +48,7 @@ class Assumptions:
 
         Args:
             add: `client_id`, `filter` (as subscribed, including any `$share/…`), `node`, and optionally other fields of
-                contracts.subscription_record.SubscriptionRecord. `qos` defaults to 1.
+                sluicemq.contracts.subscription_record.SubscriptionRecord. `qos` defaults to 1.
             remove: `client_id` and `filter`.
 
         Raises:

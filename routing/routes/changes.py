@@ -10,10 +10,10 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 import pyarrow.json as pj  # type: ignore[import-untyped]
 
-from contracts import subscription_record
-from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from routing.routes.table import CHANGES_SCHEMA
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, shape_of
 
@@ -34,7 +34,7 @@ Latest = dict[bytes, tuple[int, bytes | None]]
 
 
 def read_changes(latest: Latest) -> tuple[pa.Table, int]:
-    """Convert records to route changes; the vectorized form of contracts.route_table.routes_of.
+    """Convert records to route changes; the vectorized form of sluicemq.contracts.route_table.routes_of.
 
     Returns:
         (rows of `CHANGES_SCHEMA`, number of malformed records)

@@ -17,15 +17,15 @@ from typing import TYPE_CHECKING
 from pyspark.sql.datasource import DataSource, DataSourceReader, DataSourceStreamReader, InputPartition
 from pyspark.sql.types import StructType
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_format import Sharing
-from contracts.route_table import ROUTES_TABLE_DDL
-from kafkaio import Kafka
 from routing.connection_options import check_options, load_connection
 from routing.routes.assumptions import Assumptions
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.route_table import ROUTES_TABLE_DDL
 from sluicemq.formats.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
+from sluicemq.kafka_io import Kafka
 
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
@@ -60,7 +60,7 @@ class MqttRoutes(DataSource):
         kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
         check_access: `false` skips the check of credentials and ACLs.
         topic_prefix: The Kafka topic prefix; by default `tbmq`.
-        view: `routes` (contracts.route_table), `subscriptions` or `changes` (sluicemq.formats.message_table).
+        view: `routes` (sluicemq.contracts.route_table), `subscriptions` or `changes` (sluicemq.formats.message_table).
         snapshot_dir: The local snapshot directory; by default under the system's temporary directory.
         shapes: The shapes that the query matches, joined by `;`; by default all.
         skipped: Kafka topics, joined by spaces, whose routes stay even if they are missing.

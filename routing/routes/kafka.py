@@ -5,13 +5,13 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from kafkaio import Kafka, KafkaError, KafkaException, Message
-from kafkaio.metadata import Metadata
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
 from routing.errors import LogTruncatedError, RouteTableError
 from routing.routes.changes import Latest
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException, Message
+from sluicemq.kafka_io.metadata import Metadata
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 
 SECONDS_TO_ANSWER = 10.0
 """How long a broker may report a stale end offset."""

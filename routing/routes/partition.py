@@ -14,12 +14,6 @@ from pathlib import Path
 import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KIND
-from contracts.record_format import Sharing
-from contracts.route_table import DEVICE
-from kafkaio import Kafka
-from kafkaio.recipient_lists import RecipientLists
 from routing.errors import LogTruncatedError
 from routing.routes import snapshot as snapshots
 from routing.routes.changes import read_changes
@@ -36,8 +30,14 @@ from routing.routes.table import (
     supersede,
     topics_of,
 )
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.probe_record import PROBE_KIND
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.route_table import DEVICE
 from sluicemq.formats.message_table import PROBE_KEY
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.recipient_lists import RecipientLists
 
 ROUTES_SCHEMA = pa.schema(
     [
@@ -49,7 +49,7 @@ ROUTES_SCHEMA = pa.schema(
         ("table_version", pa.int64()),
     ]
 )
-"""contracts.route_table.ROUTES_TABLE_DDL in Arrow."""
+"""sluicemq.contracts.route_table.ROUTES_TABLE_DDL in Arrow."""
 REWRITE_SECONDS = 3600
 """The age at which a snapshot with a tail is rewritten, long before tombstones are compacted away."""
 MERGE_ROWS = 1_000_000

@@ -19,8 +19,6 @@ from dataclasses import dataclass
 import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
 from routing.errors import PastTableError
 from routing.routes.assumptions import NOWHERE
 from routing.routes.changes import Latest, read_changes
@@ -28,6 +26,8 @@ from routing.routes.kafka import RouteLog
 from routing.routes.partition import route_rows
 from routing.routes.snapshot import STREAM_ROWS
 from routing.routes.table import empty_state, merge
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import Kafka
 
 LAG_SETTING = "min.compaction.lag.ms"
 

@@ -9,8 +9,8 @@ from collections.abc import Collection
 import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
 
 STATE_SCHEMA = pa.schema(
     [
@@ -23,11 +23,11 @@ STATE_SCHEMA = pa.schema(
         ("first", pa.bool_()),
     ]
 )
-"""One row for each route of each live subscription (contracts.route_table.routes_of): one or two.
+"""One row for each route of each live subscription (sluicemq.contracts.route_table.routes_of): one or two.
 
 * `key`: the record's key, client id + U+0000 + filter as subscribed.
 * `offset`: the offset of its last record.
-* `route_key`, `shape`, `kind`, `node`: as in contracts.route_table.
+* `route_key`, `shape`, `kind`, `node`: as in sluicemq.contracts.route_table.
 * `first`: true for exactly one row of each (route_key, kind, node); if a node has both `node` and `node0`, only for
   `node`, which covers both.
 """

@@ -5,11 +5,11 @@ from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.route_table import routes_of
-from contracts.subscription_record import SubscriptionRecord, decode, decode_key
 from routing.routes.assumptions import NOWHERE
 from routing.routes.kafka import RouteLog
 from routing.routes.past import PastPartition
+from sluicemq.contracts.route_table import routes_of
+from sluicemq.contracts.subscription_record import SubscriptionRecord, decode, decode_key
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.positions import record_time
 from sluicemq.formats.topics import parse_share

@@ -2,14 +2,14 @@
 
 import time
 
-from contracts.sizing import ROUTES_PER_DEVICE, devices_for_heap
-from contracts.state_record import HOOKS_CHECK, POSITION_CHECK
 from routing.hooks.configuration import NO_HOOKS
 from routing.supervision.router_stats import STANDBY
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.health import Check, Failure
+from sluicemq.contracts.sizing import ROUTES_PER_DEVICE, devices_for_heap
+from sluicemq.contracts.state_record import HOOKS_CHECK, POSITION_CHECK
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.telemetry.health import Check, Failure
 
 REPORT_SECONDS = 30.0
 """A shorter delay, as in a leader election, stays out of the state record."""

@@ -4,9 +4,9 @@ import math
 from collections import Counter
 from collections.abc import Mapping
 
-from contracts.state_record import DiskState
-from kafkaio.admin.inspection import LogDirectory
-from kafkaio.offsets import Partition
+from sluicemq.contracts.state_record import DiskState
+from sluicemq.kafka_io.admin.inspection import LogDirectory
+from sluicemq.kafka_io.offsets import Partition
 
 _AVERAGE_SECONDS = 6 * 3_600.0  # a burst or a quiet hour should not decide a forecast of days
 _NAMED = 3

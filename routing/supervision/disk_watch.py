@@ -10,14 +10,14 @@ from dataclasses import replace
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import DiskState
-from kafkaio import Kafka
-from kafkaio.admin.inspection import Inspector
 from routing.supervision.disk_forecast import DiskForecast
 from routing.supervision.metrics import PREFIX
-from sluicemq.kafka.errors import KafkaIOError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import DiskState
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.admin.inspection import Inspector
 
 INTERVAL_SECONDS = 60.0
 

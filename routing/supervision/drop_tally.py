@@ -15,9 +15,9 @@ from typing import NamedTuple
 from prometheus_client.core import CounterMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from contracts.drop_record import MISSING_TOPIC, REASONS, RETENTION, Drop
-from contracts.routed_record import partition_at_source
 from routing.supervision.generations import SourceOffsets
+from sluicemq.contracts.drop_record import MISSING_TOPIC, REASONS, RETENTION, Drop
+from sluicemq.contracts.routed_record import partition_at_source
 
 _HIGHEST_OFFSET = (1 << 63) - 1
 

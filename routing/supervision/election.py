@@ -17,7 +17,7 @@ is stalled there are none, so nobody is suspected. A slow Kafka returns them in 
 import uuid
 from dataclasses import dataclass
 
-from contracts.router_record import ROUTING, STANDBY, STARTING, YIELDING, Heartbeat
+from sluicemq.contracts.router_record import ROUTING, STANDBY, STARTING, YIELDING, Heartbeat
 
 TICK_SECONDS = 0.25
 SILENT_TICKS = 6

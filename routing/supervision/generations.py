@@ -4,7 +4,7 @@ A real-time batch sees the route table as of its start, and Spark pauses for up 
 does not end, and a changed table is loaded by a new *generation*: a query with its own checkpoint, started while its
 predecessor still runs.
 
-1. Generation n runs. Markers go through each source partition to every target topic (kafkaio/drain_barrier.py).
+1. Generation n runs. Markers go through each source partition to every target topic (kafka_io/drain_barrier.py).
 2. All markers are answered, so n has written everything before their offsets, S. (One task handles each source
    partition, and Kafka preserves order within a partition.)
 3. S is stored in Kafka as the *position* (router_log.py). After a crash, any router continues from there.
@@ -33,8 +33,8 @@ Nothing above requires n and n+1 to run in one process, so the same argument cov
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 
-from contracts import typed_json
-from contracts.router_record import PositionRecord
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.router_record import PositionRecord
 from sluicemq.formats.errors import RecordError
 
 SourceOffsets = dict[int, int]

@@ -6,14 +6,14 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 
-from contracts import typed_json
-from contracts.router_record import HEARTBEATS, KEY, Heartbeat
-from kafkaio import Consumer, Kafka, KafkaException, Producer, TopicPartition
-from kafkaio.batches import offset_of, poll_batch
-from kafkaio.clients import READER_SETTINGS, new_consumer, new_producer
 from routing.supervision.election import TICK_SECONDS, Election
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.router_record import HEARTBEATS, KEY, Heartbeat
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, Backoff, round_trip
+from sluicemq.kafka_config.timeouts import CONNECT_ROUND_TRIPS, Backoff, round_trip
+from sluicemq.kafka_io import Consumer, Kafka, KafkaException, Producer, TopicPartition
+from sluicemq.kafka_io.batches import offset_of, poll_batch
+from sluicemq.kafka_io.clients import READER_SETTINGS, new_consumer, new_producer
 
 MAX_UNACKNOWLEDGED = 12
 """No more heartbeats wait for Kafka than this. After an outage they arrive together, and each counts as a tick."""

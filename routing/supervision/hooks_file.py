@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING
 from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.errors import PySparkException
 
-from contracts.state_record import HookState
 from routing.errors import HooksError
 from routing.failures import Failure
 from routing.hooks.configuration import NO_HOOKS, HooksConfiguration, read_configuration
 from routing.hooks.failure_log import FailureLog, FailureTally
 from routing.hooks.hooks import Hooks, ReplacedHooks
 from routing.supervision.planning import QueryPlan
+from sluicemq.contracts.state_record import HookState
 
 if TYPE_CHECKING:
     from routing.hooks.trials import HookTrials

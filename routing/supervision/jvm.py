@@ -5,8 +5,8 @@ import time
 
 from pyspark.sql import SparkSession
 
-from telemetry.jvm_signals import JVM_ERRORS
-from telemetry.spark_job import has_kafka_connector
+from sluicemq.telemetry.jvm_signals import JVM_ERRORS
+from sluicemq.telemetry.spark_job import has_kafka_connector
 
 _ANSWER_SECONDS = 5.0
 

@@ -14,7 +14,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 from routing.supervision.drop_tally import DropTally
 from routing.supervision.router_stats import FAILED, STANDBY, STOPPED, RouterStats
 from routing.supervision.survey import Survey
-from telemetry.registry import process_registry
+from sluicemq.telemetry.registry import process_registry
 
 PREFIX = "sluicemq_router_"
 _SECONDS = (0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)

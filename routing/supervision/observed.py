@@ -6,8 +6,6 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
-from contracts import drop_record
-from contracts.state_record import INBOX_TRANSACTION_CHECK, TRANSACTION_CHECK
 from routing.supervision import disk_watch, transaction_watch
 from routing.supervision.checks import liveness_checks, readiness_checks, reported_checks
 from routing.supervision.jvm import Jvm
@@ -16,11 +14,13 @@ from routing.supervision.router_stats import STANDBY
 from routing.supervision.status_reporter import describe, router_reporter
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import Watchdog
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.addresses import Address
-from telemetry.health import Health
-from telemetry.last_batch import LastBatchCollector
-from telemetry.server import serving
+from sluicemq.contracts import drop_record
+from sluicemq.contracts.state_record import INBOX_TRANSACTION_CHECK, TRANSACTION_CHECK
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.telemetry.addresses import Address
+from sluicemq.telemetry.health import Health
+from sluicemq.telemetry.last_batch import LastBatchCollector
+from sluicemq.telemetry.server import serving
 
 _FIRST_PAUSE = 10.0  # seconds; the first query needs the CPU, and a new cluster has no topics yet
 

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 from pyspark.sql.streaming.query import StreamingQuery
 
-from kafkaio.drain_barrier import DrainBarrier
 from routing.errors import QueryError
 from routing.supervision.generations import SourceOffsets
+from sluicemq.kafka_io.drain_barrier import DrainBarrier
 
 SECONDS_TO_ANSWER = 10.0
 """How long each marker is awaited; another follows."""

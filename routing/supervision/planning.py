@@ -9,10 +9,6 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_format import Sharing
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka
 from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
 from routing.failures import Failure
 from routing.records import BLOCK_SECONDS, block_seconds
@@ -23,8 +19,12 @@ from routing.supervision.metrics import RouterMetrics
 from routing.supervision.router_log import RouterLog
 from routing.supervision.survey import Survey, survey_table
 from routing.supervision.target_watch import TargetWatch
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.topics import Shape
-from sluicemq.kafka.errors import PartitionsChangedError
+from sluicemq.kafka_config.errors import PartitionsChangedError
+from sluicemq.kafka_io import Kafka
 
 REFRESH_SECONDS = 2.0
 """How often the target topics are checked while a query runs."""

@@ -8,12 +8,12 @@ from collections.abc import Callable, Collection
 from contextlib import closing
 from typing import Any
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.routed_record import RULE_STRIDE, decode_route, is_of_rule
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.routed_record import RULE_STRIDE, decode_route, is_of_rule
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 
 _QUERY_SECONDS = 4.0  # as for a marker, so that an unavailable queue does not hold up the watchdog
 _SAMPLE_RECORDS = 1_000

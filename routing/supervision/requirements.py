@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from routing.errors import RouterFailedError, RouteTableError
 from routing.supervision.jvm import Jvm
-from telemetry.spark_job import NO_CONNECTOR
+from sluicemq.telemetry.spark_job import NO_CONNECTOR
 
 EXECUTOR_SECONDS = 60.0
 """How long a cluster may take to provide executors before their lack is reported."""

@@ -2,18 +2,18 @@
 
 from contextlib import suppress
 
-from contracts import typed_json
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException
-from kafkaio.topics import TopicRejectedError, create_topics, partition_count
-from kafkaio.writing import driver_writer
 from routing.errors import CheckpointError, RouteTableError
 from routing.routes.kafka import RouteLog
 from routing.supervision.generations import Position
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.topics import TopicRejectedError, create_topics, partition_count
+from sluicemq.kafka_io.writing import driver_writer
 
 
 class RouterLog:

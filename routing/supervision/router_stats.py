@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from contracts.sizing import heap_for_routes
-from contracts.wall_clock import epoch_ms
-from kafkaio.failure_history import FailureHistory
+from sluicemq.contracts.sizing import heap_for_routes
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.failure_history import FailureHistory
 
 STARTING, STANDBY, RUNNING, ROLLING_OVER = "starting", "standby", "running", "rolling_over"
 WAITING, RESTARTING, FAILED, STOPPED = "waiting_for_kafka", "restarting", "failed", "stopped"

@@ -5,17 +5,17 @@ import socket
 import uuid
 from collections.abc import Callable, Iterator
 
-from contracts import state_record
-from contracts.record_format import NEWEST_FORMAT
-from contracts.state_record import DiskState, RouterState
-from contracts.wall_clock import epoch_ms
-from kafkaio.failure_history import Report
-from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
-from kafkaio.writing import driver_writer
 from routing.supervision.supervisor import Supervisor
-from telemetry.growth import Growth
-from telemetry.health import Health
-from telemetry.version import installed_version
+from sluicemq.contracts import state_record
+from sluicemq.contracts.record_format import NEWEST_FORMAT
+from sluicemq.contracts.state_record import DiskState, RouterState
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.failure_history import Report
+from sluicemq.kafka_io.state_reporter import INTERVAL_SECONDS, StateReporter
+from sluicemq.kafka_io.writing import driver_writer
+from sluicemq.telemetry.growth import Growth
+from sluicemq.telemetry.health import Health
+from sluicemq.telemetry.version import installed_version
 
 
 def router_reporter(supervisor: Supervisor, state: Callable[[], RouterState]) -> StateReporter:

@@ -28,11 +28,6 @@ from py4j.protocol import Py4JError, Py4JJavaError  # type: ignore[import-untype
 from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_format import Sharing
-from kafkaio import Kafka
-from kafkaio.drain_barrier import DrainBarrier
-from kafkaio.shared_clients import shared_clients
 from routing.access import check_router_access
 from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
@@ -45,9 +40,14 @@ from routing.supervision.overlap import Overlap, PreparedQuery
 from routing.supervision.planning import REFRESH_SECONDS, Planner, QueryPlan
 from routing.supervision.role import WARM_UP_SECONDS, RouterRole
 from routing.supervision.router_stats import RUNNING, STOPPED, WAITING, RouterStats
-from sluicemq.kafka.timeouts import Backoff, round_trip
-from telemetry.jvm_signals import JVM_ERRORS
-from telemetry.spark_job import JVM_GONE
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.kafka_config.timeouts import Backoff, round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.drain_barrier import DrainBarrier
+from sluicemq.kafka_io.shared_clients import shared_clients
+from sluicemq.telemetry.jvm_signals import JVM_ERRORS
+from sluicemq.telemetry.spark_job import JVM_GONE
 
 MAX_FAILURES = 5
 """Consecutive failures, with Kafka reachable, before the router exits."""

@@ -3,10 +3,10 @@
 import time
 from collections.abc import Callable, Iterable
 
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.health import Failure
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.telemetry.health import Failure
 
 INTERVAL_SECONDS = 10.0
 OPEN_SECONDS = 15.0

@@ -11,13 +11,13 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from kafkaio import KafkaException
-from kafkaio.drain_barrier import DrainBarrier
 from routing.supervision.queue_watch import QueueWatch
 from routing.supervision.router_stats import STANDBY, WAITING
 from routing.supervision.supervisor import Supervisor
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.health import Failure
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.drain_barrier import DrainBarrier
+from sluicemq.telemetry.health import Failure
 
 INTERVAL_SECONDS = 5.0
 SECONDS_TO_ROUTE = 4.0

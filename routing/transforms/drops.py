@@ -1,4 +1,4 @@
-"""How the plan drops addressed records: silently, or with a report (contracts.drop_record)."""
+"""How the plan drops addressed records: silently, or with a report (sluicemq.contracts.drop_record)."""
 
 from collections.abc import Callable
 

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.route_table import NODE, NODE0
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import read_publishes
 from routing.transforms.targets import join_routes, takes
 from sluicemq.columns.header_values import header_number, header_text
 from sluicemq.columns.headers import listed_targets
+from sluicemq.contracts.route_table import NODE, NODE0
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
@@ -29,7 +29,7 @@ def explain_targets(records: DataFrame, routes: DataFrame, shapes: Sequence[Shap
 
     Args:
         records: From Spark's Kafka source with `includeHeaders`, or the archive. Probes are not filtered out.
-        routes: The route table (contracts.route_table).
+        routes: The route table (sluicemq.contracts.route_table).
         shapes: The filter shapes to match.
     """
     found = join_routes(

@@ -1,4 +1,4 @@
-"""Keeps a new generation from answering the markers of an earlier one (kafkaio/drain_barrier.py)."""
+"""Keeps a new generation from answering the markers of an earlier one (sluicemq/kafka_io/drain_barrier.py)."""
 
 from collections.abc import Mapping
 

@@ -7,15 +7,15 @@ from typing import NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.application_shares import MAX_TARGET, TARGET_PATTERN
-from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KIND
-from contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, SHARE
-from contracts.routed_record import RULE_STRIDE
 from routing.columns.caching import built_once
 from routing.columns.headers import answer_headers, routed_headers
 from routing.columns.offsets import has_reached
 from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.contracts.application_shares import MAX_TARGET, TARGET_PATTERN
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.probe_record import PROBE_KIND
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, SHARE
+from sluicemq.contracts.routed_record import RULE_STRIDE
 from sluicemq.formats.message_topics import NODE_ID_PATTERN
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
 

@@ -5,11 +5,11 @@ from collections.abc import Collection, Mapping
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.probe_record import PROBE_KIND
-from contracts.route_table import APPSHARE, KAFKA, NODE, NODE0, PERSISTED, SHARE
 from routing.columns.caching import built_once
 from routing.columns.fences import check_fence
 from routing.columns.headers import is_acknowledged, probing_node
+from sluicemq.contracts.probe_record import PROBE_KIND
+from sluicemq.contracts.route_table import APPSHARE, KAFKA, NODE, NODE0, PERSISTED, SHARE
 
 _TABLE_COLUMNS = ("table_partition", "table_version")
 
@@ -86,7 +86,7 @@ def _is_taken(kafka_topics: frozenset[str]) -> Column:
 
 
 def takes(kind: Column, acknowledged: Column) -> Column:
-    """Whether a route kind accepts a message, as in contracts.route_table.takes. The probe row accepts all.
+    """Whether a route kind accepts a message, as in sluicemq.contracts.route_table.takes. The probe row accepts all.
 
     Args:
         kind: The route's kind.

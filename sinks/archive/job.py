@@ -12,11 +12,6 @@ from functools import partial
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from configuration.arguments import parse_configured
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import ARCHIVE_SINK
-from kafkaio import Kafka
-from kafkaio.arguments import parsed_kafka
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.archive.destination import Archive, ArchiveDestination, ArchiveWriter
@@ -26,8 +21,13 @@ from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.running import Sink, Source, SparkSettings, run_sink, start_triggered
 from sinks.supervision import Supervisor
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import ARCHIVE_SINK
 from sluicemq.formats.archive import DELTA_SETTINGS, ArchiveFormat
-from telemetry.settings import TelemetrySettings, parsed_telemetry
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.arguments import parsed_kafka
+from sluicemq.telemetry.settings import TelemetrySettings, parsed_telemetry
 
 DEFAULT_INTERVAL_MS = 60_000
 """Long, since each batch writes a file per Kafka partition and delivery does not depend on the archive."""

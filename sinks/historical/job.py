@@ -6,9 +6,9 @@ prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offs
 
 import sys
 
-from contracts.state_record import STATISTICS_SINK
 from sinks.historical.rows import HistoricalFormat, historical_columns
 from sinks.row_destination import RowJob
+from sluicemq.contracts.state_record import STATISTICS_SINK
 
 URL_VARIABLE = "SLUICEMQ_STATISTICS_STORE"
 DEFAULT_INTERVAL_MS = 30_000

@@ -7,11 +7,11 @@ from typing import override
 import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
 
-from contracts import historical_record
-from contracts.historical_record import HistoricalRecord
 from sinks.appending import RowFormat
+from sluicemq.contracts import historical_record
+from sluicemq.contracts.historical_record import HistoricalRecord
 from sluicemq.formats.errors import RecordError
-from stores.historical import StatisticsStore
+from sluicemq.stores.historical import StatisticsStore
 
 _BYTES_A_COUNTER = 100
 

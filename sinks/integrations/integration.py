@@ -6,16 +6,16 @@ import time
 
 from pyspark.sql import SparkSession
 
-from configuration.integrations.kafka import FromKafka, ToKafka
-from kafkaio.integration_topic import IntegrationTopic
 from sinks.batches import last_cause
 from sinks.errors import SinkError
 from sinks.integrations.positions import PositionFile
 from sinks.integrations.query import Context, Query
-from sluicemq.kafka.errors import KafkaIOError
-from sluicemq.kafka.security import Secret
-from sluicemq.kafka.timeouts import Backoff
-from telemetry.integrations import RUNNING, IntegrationStats
+from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_config.security import Secret
+from sluicemq.kafka_config.timeouts import Backoff
+from sluicemq.kafka_io.integration_topic import IntegrationTopic
+from sluicemq.telemetry.integrations import RUNNING, IntegrationStats
 
 _WATCH_SECONDS = 2.0
 _STUCK_SECONDS = 30.0  # longer than a leader election

@@ -18,31 +18,31 @@ from pathlib import Path
 from pyspark import SparkConf, SparkContext
 from pyspark.sql import SparkSession
 
-from configuration.arguments import parse_configured
-from configuration.errors import ConfigurationError
-from configuration.integrations.file import read_integrations
-from configuration.integrations.kafka import FromKafka, ToKafka
-from configuration.startup import configured_text
-from contracts import state_record
-from kafkaio.arguments import add_kafka_options, parsed_kafka
-from kafkaio.clients import new_best_effort_producer
-from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
 from sinks.command_line import named_topics
 from sinks.errors import SinkError
 from sinks.integrations.integration import Integration
 from sinks.integrations.positions import locked_folder
 from sinks.integrations.query import SPARK_SETTINGS, Context
 from sinks.running import SparkSettings, check_spark, explain_failure, job_session
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.integrations.file import read_integrations
+from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka
+from sluicemq.configuration.startup import configured_text
+from sluicemq.contracts import state_record
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from telemetry.announcements import announce
-from telemetry.background import exiting_on_failure
-from telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_MIB, RESERVE_VARIABLE, DiskReserve
-from telemetry.health import CachedCheck
-from telemetry.integrations import IntegrationCollector
-from telemetry.logs import configure_logs
-from telemetry.registry import process_registry
-from telemetry.server import serving
-from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
+from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
+from sluicemq.kafka_io.clients import new_best_effort_producer
+from sluicemq.kafka_io.state_reporter import INTERVAL_SECONDS, StateReporter
+from sluicemq.telemetry.announcements import announce
+from sluicemq.telemetry.background import exiting_on_failure
+from sluicemq.telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_MIB, RESERVE_VARIABLE, DiskReserve
+from sluicemq.telemetry.health import CachedCheck
+from sluicemq.telemetry.integrations import IntegrationCollector
+from sluicemq.telemetry.logs import configure_logs
+from sluicemq.telemetry.registry import process_registry
+from sluicemq.telemetry.server import serving
+from sluicemq.telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
 
 STARTED = "INTEGRATING"
 _NAME = "sluicemq-integrations"

@@ -15,11 +15,11 @@ from pathlib import Path
 
 import msgspec
 
-from contracts.wall_clock import epoch_ms
-from kafkaio.integration_topic import IntegrationTopic
 from sinks.errors import SinkError
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.positions import LATEST
-from telemetry.integrations import IntegrationStats
+from sluicemq.kafka_io.integration_topic import IntegrationTopic
+from sluicemq.telemetry.integrations import IntegrationStats
 
 SCRATCH = "scratch"
 """The subfolder for Spark's checkpoints."""

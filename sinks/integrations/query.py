@@ -13,23 +13,23 @@ from pyspark.sql import DataFrame, Observation, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from pyspark.sql.streaming.query import StreamingQuery
 
-from configuration.integrations.kafka import FromKafka, ToKafka
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import packet_limit
-from contracts.wall_clock import epoch_ms
-from kafkaio import KafkaConnection
-from kafkaio.integration_topic import IntegrationTopic
-from kafkaio.topics import create_topics
 from sinks.errors import SinkError
 from sinks.integrations.positions import SCRATCH, PositionFile
 from sinks.integrations.records import DIVERTED, RECORD, Limits, encode_for_inbox, encode_for_kafka
 from sinks.log import stream_log
 from sinks.running import SparkSettings
 from sluicemq.columns.publishing import PROBLEM
+from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_sizes import packet_limit
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
-from sluicemq.kafka.sink import sink_options
-from telemetry.disk_reserve import DiskReserve
-from telemetry.integrations import IntegrationStats
+from sluicemq.kafka_config.sink import sink_options
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.integration_topic import IntegrationTopic
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.telemetry.disk_reserve import DiskReserve
+from sluicemq.telemetry.integrations import IntegrationStats
 
 SPARK_SETTINGS: SparkSettings = {
     # The newer Kafka writer is part of the plan whose rows an observation counts.

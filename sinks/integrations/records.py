@@ -10,8 +10,6 @@ from typing import NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from configuration.integrations.kafka import FromKafka, ToKafka
-from contracts.integration_session import client_id
 from sluicemq.columns.diverting import diverted_record, record_size
 from sluicemq.columns.filters import NamedFilter
 from sluicemq.columns.header_values import header_value
@@ -20,6 +18,8 @@ from sluicemq.columns.messages import read_messages
 from sluicemq.columns.published import COLUMNS
 from sluicemq.columns.publishing import PROBLEM, check_messages, message_headers
 from sluicemq.columns.validity import is_utf8, stays_within_level
+from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka
+from sluicemq.contracts.integration_session import client_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.patterns import Template
 

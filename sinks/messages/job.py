@@ -6,9 +6,9 @@ prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offs
 
 import sys
 
-from contracts.state_record import MESSAGE_SINK
 from sinks.messages.rows import MessageFormat, message_columns
 from sinks.row_destination import RowJob
+from sluicemq.contracts.state_record import MESSAGE_SINK
 
 URL_VARIABLE = "SLUICEMQ_MESSAGE_STORE"
 DEFAULT_INTERVAL_MS = 5_000

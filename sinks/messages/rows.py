@@ -8,15 +8,15 @@ import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
-from contracts import publish_record
 from sinks.appending import RowFormat
 from sinks.partition_rows import header_lists
 from sinks.topic_filters import matches_any
+from sluicemq.contracts import publish_record
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.system_topics import SYSTEM_TOPIC_PATTERN
 from sluicemq.formats.topics import validate_topic
-from stores.messages import ArrivedMessage, MessageStore
+from sluicemq.stores.messages import ArrivedMessage, MessageStore
 
 _CONFIRMED = (b"1", b"2")
 

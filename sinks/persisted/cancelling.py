@@ -12,12 +12,12 @@ from typing import TypeGuard
 import numpy as np
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_log import PartitionFold, Repeats
-from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, Message
-from contracts.retained_record import is_copy
-from contracts.routed_record import Route
 from sinks.persisted.columns import Flags, Mentions, Messages, Numbers, read_columns
 from sinks.persisted.records import Record, read_records
+from sluicemq.contracts.persisted_log import PartitionFold, Repeats
+from sluicemq.contracts.persisted_record import ACKNOWLEDGEMENTS, Event, Message
+from sluicemq.contracts.retained_record import is_copy
+from sluicemq.contracts.routed_record import Route
 
 
 @dataclass(frozen=True)

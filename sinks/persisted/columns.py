@@ -12,8 +12,8 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 from numpy.typing import NDArray
 
-from contracts.persisted_record import EVENT, EventKind
-from contracts.routed_record import ROUTED_HEADERS
+from sluicemq.contracts.persisted_record import EVENT, EventKind
+from sluicemq.contracts.routed_record import ROUTED_HEADERS
 from sluicemq.formats.topics import SHARE_PREFIX
 
 Numbers = NDArray[np.int64]

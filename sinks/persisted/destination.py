@@ -9,10 +9,6 @@ from typing import Any, override
 
 from pyspark.sql import DataFrame
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka, KafkaException
-from kafkaio.format_watch import FormatWatch
-from kafkaio.offsets import Offsets
 from sinks.batches import BatchWriter, Work, run_in_driver, run_on_workers
 from sinks.destination import Destination
 from sinks.errors import SinkStoppedError
@@ -24,7 +20,11 @@ from sinks.persisted.records import COLUMNS, FETCH_BYTES
 from sinks.persisted.store import StoreSettings, read_positions
 from sinks.progress import Progress
 from sluicemq.columns.offsets import before_offsets
-from stores import Store, StoreUnavailableError
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.format_watch import FormatWatch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.stores import Store, StoreUnavailableError
 
 ACKNOWLEDGEMENT_SECONDS = 10.0
 """How long a broadcast waits before it is stored. Forwarders keep the log's last 30 s in memory."""

@@ -16,17 +16,17 @@ from dataclasses import dataclass, field
 import numpy as np
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_log import ClientChanges, PartitionFold
-from contracts.persisted_record import MESSAGE_BYTES, Message
-from contracts.record_format import Sharing
-from contracts.routed_record import Route
 from sinks.outcomes import Counters, Outcome, WriteFailure, encode_outcome
 from sinks.partition_rows import is_behind, runs
 from sinks.persisted.cancelling import cancel_acknowledged
 from sinks.persisted.columns import separators
 from sinks.persisted.look_ahead import LookAhead
 from sinks.persisted.store import StoreSettings
-from stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
+from sluicemq.contracts.persisted_log import ClientChanges, PartitionFold
+from sluicemq.contracts.persisted_record import MESSAGE_BYTES, Message
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.routed_record import Route
+from sluicemq.stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
 
 _log = logging.getLogger(__name__)
 

@@ -9,10 +9,10 @@ from dataclasses import replace
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_log import PartitionFold
-from contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from sinks.persisted.columns import is_event
 from sinks.persisted.records import read_records
+from sluicemq.contracts.persisted_log import PartitionFold
+from sluicemq.contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 
 MAX_BYTES = 16 << 20
 """The bytes of the rows that wait for the fold."""

@@ -10,15 +10,15 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from contracts.persisted_log import ClientChanges
-from contracts.persisted_record import EVENT, Event, EventKind, decode_all
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.batches import offset_of
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
 from sinks.log import OFFSETS_PER_BATCH
+from sluicemq.contracts.persisted_log import ClientChanges
+from sluicemq.contracts.persisted_record import EVENT, Event, EventKind, decode_all
 from sluicemq.formats.errors import RecordError
-from stores import Store, StoreUnavailableError
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.stores import Store, StoreUnavailableError
 
 _log = logging.getLogger(__name__)
 

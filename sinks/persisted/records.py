@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_record import Event, Message, decode_all
-from contracts.probe_record import is_answer
-from contracts.routed_record import Route, decode_route
 from sinks.partition_rows import header_lists
+from sluicemq.contracts.persisted_record import Event, Message, decode_all
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.routed_record import Route, decode_route
 from sluicemq.formats.errors import RecordError
 
 COLUMNS = ("partition", "offset", "key", "value", "headers")

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from stores import DEFAULT_LIMITS, Limits, Store, open_store
+from sluicemq.stores import DEFAULT_LIMITS, Limits, Store, open_store
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""Headers as typed columns, decoded like contracts.publish_record.decode; malformed values become null.
+"""Headers as typed columns, decoded like sluicemq.contracts.publish_record.decode; malformed values become null.
 
 Not for the routing plan: looking up a dozen headers costs more than routing the message.
 """

@@ -19,7 +19,7 @@ MESSAGES_TABLE_DDL = (
     "correlation_data binary, payload_format int, message_expiry bigint, published_at timestamp, will string, "
     "routes array<struct<filter:string,kind:string,node:string>>, partition int, offset bigint, timestamp timestamp"
 )
-"""One row per message. Columns hold the headers of the same name (contracts.publish_record).
+"""One row per message. Columns hold the headers of the same name (sluicemq.contracts.publish_record).
 
 * Null: the header is missing or invalid. A missing `qos` is 0, `protocol` 5, `client_id` and `node` empty.
 * `routes`: the in-band routes; null where there are none.
@@ -35,10 +35,10 @@ SUBSCRIPTIONS_TABLE_DDL = (
     f"{_SUBSCRIPTION}, routes array<struct<kind:string,node:string>>, table_partition int, offset bigint, "
     "changed_at timestamp"
 )
-"""One row per subscription, fields as in contracts.subscription_record.
+"""One row per subscription, fields as in sluicemq.contracts.subscription_record.
 
 * `filter`: without share prefix. `subscriber`: that record's `kind`.
-* `routes`: the subscription's routes (contracts.route_table.routes_of); may be empty.
+* `routes`: the subscription's routes (sluicemq.contracts.route_table.routes_of); may be empty.
 * `table_partition`, `offset`, `changed_at`: the position and time of its record; offset and time are null
   for a hypothetical subscription.
 """

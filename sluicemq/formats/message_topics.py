@@ -9,7 +9,7 @@ from sluicemq.formats.errors import ContractError
 
 DEFAULT_PREFIX = "tbmq"
 MAX_PACKET_BYTES = 1 << 20
-"""The default packet limit. The sizes below suit it; contracts.record_sizes raises them for a higher one."""
+"""The default packet limit. The sizes below suit it; sluicemq.contracts.record_sizes raises them for a higher one."""
 MAX_PUBLISH_RECORD_BYTES = 2 << 20
 """`max.message.bytes` of `tbmq.msg.all`: a packet, its headers, and the in-band routes."""
 MAX_ROUTED_RECORD_BYTES = 3 << 20

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import TypedDict
 
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, MessageTopics
-from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
-from sluicemq.kafka.errors import NoServersError
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE, KafkaConnection
+from sluicemq.kafka_config.errors import NoServersError
 
 
 class Cluster(TypedDict, total=False):

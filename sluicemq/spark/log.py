@@ -16,8 +16,8 @@ from sluicemq.formats.archive import RAW_COLUMNS
 from sluicemq.formats.errors import ArchiveError, PositionError
 from sluicemq.formats.message_topics import MessageTopics
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition, PositionLike
-from sluicemq.kafka.connection import KafkaConnection
-from sluicemq.kafka.source import source_options, stream_options
+from sluicemq.kafka_config.connection import KafkaConnection
+from sluicemq.kafka_config.source import source_options, stream_options
 from sluicemq.spark import server
 from sluicemq.spark.cluster import Cluster, has_kafka, load_cluster
 from sluicemq.spark.sessions import require_connector

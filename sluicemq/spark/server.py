@@ -15,10 +15,10 @@ from pyspark.sql import SparkSession
 
 from sluicemq.formats.message_topics import MessageTopics
 from sluicemq.formats.positions import LogPosition
-from sluicemq.kafka.connection import KafkaConnection
+from sluicemq.kafka_config.connection import KafkaConnection
 from sluicemq.shadowing import check_not_shadowed
 
-_PACKAGES = ("configuration", "contracts", "kafkaio", "routing", "telemetry")
+_PACKAGES = ("routing",)
 _SPARK = (4, 2)
 
 
@@ -26,7 +26,7 @@ def why_unavailable(packages: Iterable[str] = _PACKAGES) -> str | None:
     """Why these packages of the broker cannot be imported; None if they can."""
     if tuple(map(int, pyspark.__version__.split(".")[:2])) < _SPARK:
         return f"it needs Spark 4.2, and this is PySpark {pyspark.__version__}."
-    if not all(map(find_spec, ("kafkaio", "confluent_kafka", "pyarrow"))):
+    if not all(map(find_spec, ("sluicemq.kafka_io", "confluent_kafka", "pyarrow"))):
         return "it needs the full package: pip install 'sluicemq[spark]'."
     try:
         check_not_shadowed(packages)
@@ -47,7 +47,7 @@ def serves(spark: SparkSession) -> bool:
 
 def check_readable(kafka: KafkaConnection, topic: str) -> None:
     """Check that a Kafka topic may be read."""
-    from kafkaio.preflight import check_access
+    from sluicemq.kafka_io.preflight import check_access
 
     check_access(kafka, read=[topic])
 
@@ -65,15 +65,15 @@ def resolve(
 
 def packet_limit(kafka: KafkaConnection, topics: MessageTopics) -> int:
     """The size of the largest message, after checking that the inbox may be written."""
-    from contracts.kafka_topics import KafkaTopics
     from routing.messages.inbox import check_inbox
+    from sluicemq.contracts.kafka_topics import KafkaTopics
 
     return check_inbox(kafka, KafkaTopics(topics.prefix))
 
 
 def record_limit(kafka: KafkaConnection, name: str) -> int:
     """The size of a Kafka topic's largest record, after checking that it may be written."""
-    from kafkaio.integration_topic import IntegrationTopic
+    from sluicemq.kafka_io.integration_topic import IntegrationTopic
 
     topic = IntegrationTopic(kafka, name)
     topic.check(is_written=True)

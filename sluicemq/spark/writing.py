@@ -17,10 +17,10 @@ from sluicemq.columns.diverting import diverted_record
 from sluicemq.columns.published import REJECTION
 from sluicemq.columns.publishing import ORDER, PROBLEM, check_messages, encode_messages
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES, USER_TOPIC_PATTERN, MessageTopics
-from sluicemq.kafka.connection import KafkaConnection
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.sink import DEFAULT_RECORD_BYTES, sink_options
-from sluicemq.kafka.source import source_options
+from sluicemq.kafka_config.connection import KafkaConnection
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.sink import DEFAULT_RECORD_BYTES, sink_options
+from sluicemq.kafka_config.source import source_options
 from sluicemq.spark import server
 from sluicemq.spark.cluster import Cluster, load_cluster
 from sluicemq.spark.sessions import require_connector

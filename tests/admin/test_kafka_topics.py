@@ -1,4 +1,4 @@
-"""Topics are created as contracts.kafka_topics specifies, and differences are reported."""
+"""Topics are created as sluicemq.contracts.kafka_topics specifies, and differences are reported."""
 
 from collections.abc import Callable
 from unittest.mock import Mock
@@ -8,8 +8,8 @@ import pytest
 from admin.errors import AdminError
 from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
 from admin.stack.ports import free_ports
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.topic_overrides import TopicOverrides
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from tests.conftest import LiveKafka
 
 

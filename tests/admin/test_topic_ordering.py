@@ -9,11 +9,11 @@ import pytest
 from admin.errors import AdminError
 from admin.kafka_topics import topic_administration
 from admin.topic_ordering import establish_rules
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.ordering import OrderingRules
-from kafkaio.ordering import propose_rules, read_rules
-from kafkaio.writing import Writer
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.ordering import propose_rules, read_rules
+from sluicemq.kafka_io.writing import Writer
 
 pytestmark = pytest.mark.integration
 

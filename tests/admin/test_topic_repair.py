@@ -8,9 +8,9 @@ import pytest
 from admin.errors import AdminError
 from admin.topic_audit import REPLICATION, TopicAudit, is_advisory
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
-from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
-from contracts.topic_overrides import TopicOverrides
-from kafkaio.admin.topic_admin import Broker, TopicState
+from sluicemq.contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_io.admin.topic_admin import Broker, TopicState
 
 NAMES = KafkaTopics()
 

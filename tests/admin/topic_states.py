@@ -2,7 +2,7 @@
 
 import time
 
-from contracts.topic_overrides import TopicOverrides
+from sluicemq.contracts.topic_overrides import TopicOverrides
 
 
 def as_first_released(names):

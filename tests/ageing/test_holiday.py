@@ -15,15 +15,15 @@ from admin.stack.embedded import StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
 from admin.stack.ports import LOOPBACK
 from bench.load.webhooks import serve_batches
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio import KafkaConnection
-from kafkaio.clients import new_admin, new_producer
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.settings_log import SettingsLog
-from kafkaio.topics import create_topics, delete_records, list_topics, topic_setting
-from kafkaio.transactions import fencing_producer
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.formats.archive import ArchiveFormat
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.clients import new_admin, new_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.topics import create_topics, delete_records, list_topics, topic_setting
+from sluicemq.kafka_io.transactions import fencing_producer
 from tests.live.device import device, numbered, publish_all
 from tests.live.peers import eventually
 from tests.upgrade.sessions import SETTINGS, peer

@@ -6,8 +6,8 @@ import pytest
 from confluent_kafka import Producer
 
 from bench.rollovers import RolloverWatch
-from contracts.kafka_topics import KafkaTopics
 from routing.supervision.router_log import RouterLog
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 
 @pytest.mark.integration

@@ -1,7 +1,7 @@
 """The filters that benches fill the subscription table with."""
 
 from bench.routes import _value_around, mixed_filters
-from contracts.subscription_record import SubscriptionRecord, encode_value
+from sluicemq.contracts.subscription_record import SubscriptionRecord, encode_value
 from sluicemq.formats.topics import shape_of, validate_filter
 
 

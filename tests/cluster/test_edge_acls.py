@@ -15,15 +15,15 @@ from typer.testing import CliRunner
 
 from admin.cli.main import app
 from bench.secured_kafka import ADMIN
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import PubAck, Publish
-from kafkaio import KafkaConnection
-from kafkaio.admin.acls import missing_topic_acls
-from kafkaio.clients import new_admin, new_producer
-from kafkaio.preflight import check_access
-from kafkaio.role_topics import create_edge_topics
-from kafkaio.topics import create_topics
-from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.admin.acls import missing_topic_acls
+from sluicemq.kafka_io.clients import new_admin, new_producer
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.role_topics import create_edge_topics
+from sluicemq.kafka_io.topics import create_topics
 from tests.edge.gateway.delivery.applications.test_on_kafka import TOPIC, application
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually

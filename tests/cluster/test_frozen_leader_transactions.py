@@ -8,9 +8,9 @@ import pytest
 from confluent_kafka.admin import ConfigResource
 
 from bench.secured_kafka import BROKERS, secured_kafka
-from kafkaio import KafkaException, NewTopic, TopicPartition
-from kafkaio.admin.python_admin import new_python_admin
-from kafkaio.clients import new_admin, new_consumer, new_transactional_producer
+from sluicemq.kafka_io import KafkaException, NewTopic, TopicPartition
+from sluicemq.kafka_io.admin.python_admin import new_python_admin
+from sluicemq.kafka_io.clients import new_admin, new_consumer, new_transactional_producer
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 

@@ -9,14 +9,14 @@ import pytest
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from contracts.consumer_groups import sessions_group
-from contracts.kafka_topics import KafkaTopics
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio import NewTopic
-from kafkaio.clients import new_admin, new_producer
-from kafkaio.groups.members import GroupDescriber
-from kafkaio.topics import create_topics
-from kafkaio.transactions import fencing_producer
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import NewTopic
+from sluicemq.kafka_io.clients import new_admin, new_producer
+from sluicemq.kafka_io.groups.members import GroupDescriber
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.kafka_io.transactions import fencing_producer
 from tests.coordinator.sessions.test_cluster import join
 from tests.coordinator.shares.test_dispatcher import GROUP, Members
 

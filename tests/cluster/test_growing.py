@@ -14,8 +14,8 @@ import pytest
 from admin.backup import folder
 from admin.backup.entries import Queued
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.clients import new_admin
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.clients import new_admin
 from tests.admin.backup.test_on_kafka import resumed, subscribed
 from tests.docs.test_tutorial import Terminal
 from tests.live.device import V5, device, numbered

@@ -5,7 +5,7 @@ from contextlib import suppress
 import psutil
 import pytest
 
-from kafkaio.clients import new_admin
+from sluicemq.kafka_io.clients import new_admin
 from tests.packaging.installation import Installation
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]

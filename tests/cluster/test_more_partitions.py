@@ -20,10 +20,10 @@ from admin.stack.router import slots_for
 from bench.up import running_up
 from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.topics import create_topics
-from stores.messages import MessageRange, MessageStore
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.stores.messages import MessageRange, MessageStore
 from tests.live.peers import Peer, eventually
 from tests.spark_session import spark_session
 from tests.stacks import disposable_stack

@@ -9,14 +9,14 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewTopic
 
-from contracts import subscription_record
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.probe_record import is_answer
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.routed_record import decode_route
-from kafkaio.clients import new_admin, new_consumer, new_producer
 from routing.errors import RouteTableError
 from routing.supervision.router_log import RouterLog
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.kafka_io.clients import new_admin, new_consumer, new_producer
 from tests.job_process import job_process
 from tests.spark_session import submit_environment
 

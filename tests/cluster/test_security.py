@@ -9,17 +9,17 @@ from confluent_kafka.admin import AclOperation
 import sluicemq.spark as mqtt
 from bench.certificates import write_certificates
 from bench.secured_kafka import ADMIN, USER
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio import KafkaConnection
-from kafkaio.admin.acls import required_acls
-from kafkaio.admin.python_admin import new_python_admin
-from kafkaio.clients import new_admin
-from kafkaio.preflight import check_access
-from kafkaio.topics import create_topics
-from sluicemq.kafka.errors import KafkaAccessError
-from sluicemq.kafka.spark import spark_options
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.kafka_config.errors import KafkaAccessError
+from sluicemq.kafka_config.spark import spark_options
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.admin.acls import required_acls
+from sluicemq.kafka_io.admin.python_admin import new_python_admin
+from sluicemq.kafka_io.clients import new_admin
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.topics import create_topics
 from tests.cluster.identity_provider import CLIENT_ID, CLIENT_SECRET
-from tests.kafkaio.stores import write_pkcs12_stores
+from tests.sluicemq.kafka_io.stores import write_pkcs12_stores
 from tests.spark_session import spark_session
 
 pytestmark = pytest.mark.system

@@ -7,11 +7,11 @@ import pytest
 
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.kafka_topics import topic_administration
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio.clients import new_producer
-from stores.messages import MessageRange, MessageStore
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.stores.messages import MessageRange, MessageStore
 from tests.sinks.process import sink_process, wait_until_started
-from tests.stores.servers import eventually
+from tests.sluicemq.stores.servers import eventually
 
 pytestmark = pytest.mark.long
 

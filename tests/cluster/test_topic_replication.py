@@ -7,10 +7,10 @@ from typer.testing import CliRunner
 
 from admin.cli.main import app
 from admin.kafka_topics import topic_administration
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.clients import new_producer
-from kafkaio.offsets import Offsets
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.topics import create_topics
 from tests.admin.topic_states import wait_until
 
 pytestmark = pytest.mark.long

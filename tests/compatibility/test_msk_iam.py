@@ -12,13 +12,13 @@ from confluent_kafka import TopicPartition
 from admin.stack.jars import login_environment
 from admin.stack.ports import free_ports
 from admin.stack.spark_submit import submit_command, submit_environment
-from contracts.kafka_topics import KafkaTopic
-from kafkaio import KafkaConnection, aws_iam, shared_clients
-from kafkaio.admin.topic_admin import TopicAdmin
-from kafkaio.clients import new_admin, new_consumer, new_producer, new_transactional_producer
-from kafkaio.preflight import check_access
-from kafkaio.topics import create_topics
-from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaConfigError
+from sluicemq.kafka_io import KafkaConnection, aws_iam, shared_clients
+from sluicemq.kafka_io.admin.topic_admin import TopicAdmin
+from sluicemq.kafka_io.clients import new_admin, new_consumer, new_producer, new_transactional_producer
+from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.topics import create_topics
 from tests.compatibility.brokers import custom_kafka
 
 signer = pytest.importorskip("aws_msk_iam_sasl_signer.MSKAuthTokenProvider")
@@ -35,7 +35,7 @@ sasl.client.callback.handler.class={HANDLER}
 JOB = """
 import sys, time
 from pyspark.sql import SparkSession
-from sluicemq.kafka.sink import sink_options
+from sluicemq.kafka_config.sink import sink_options
 spark = SparkSession.builder.getOrCreate()
 options = sink_options(sys.argv[1]) | {"topic": "spark", "subscribe": "spark"}
 for pause in int(sys.argv[2]), 0:

@@ -12,12 +12,12 @@ from confluent_kafka.admin import AdminClient
 
 from admin.kafka_requirements import cluster_problems, missing_requests, version_warnings
 from admin.kafka_topics import topic_administration
-from contracts.kafka_topics import UNCLEAN_ELECTION, KafkaTopics
 from coordinator.kafka_setup import _warn_of_risks
-from kafkaio.clients import new_consumer
-from kafkaio.groups.members import GroupDescriber, GroupMembers
-from kafkaio.metadata import NO_TOPIC_ID, Metadata
-from kafkaio.topics import create_topics, topic_setting
+from sluicemq.contracts.kafka_topics import UNCLEAN_ELECTION, KafkaTopics
+from sluicemq.kafka_io.clients import new_consumer
+from sluicemq.kafka_io.groups.members import GroupDescriber, GroupMembers
+from sluicemq.kafka_io.metadata import NO_TOPIC_ID, Metadata
+from sluicemq.kafka_io.topics import create_topics, topic_setting
 from tests.compatibility.brokers import custom_kafka
 
 pytestmark = pytest.mark.integration

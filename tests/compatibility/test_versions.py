@@ -16,7 +16,7 @@ from admin.stack.kafka import running_kafka
 from admin.stack.wheel import build_wheel
 from bench.up import running_up
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio import KafkaConnection
+from sluicemq.kafka_io import KafkaConnection
 from tests.live.conftest import connect  # noqa: F401 - a fixture
 from tests.packaging.dependencies import declared
 from tests.packaging.installation import Installation

@@ -13,7 +13,7 @@ from tests.containers.network import HUB, is_listening
 from tests.containers.runtime import Container, Mount, Process, Specification
 from tests.docs.deployment.compose import read_project
 from tests.hosts.commands import run
-from tests.stores.servers import postgres_programs
+from tests.sluicemq.stores.servers import postgres_programs
 
 
 class ComposeProject(ExitStack):

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from admin.stack.gateway import MqttAddress
-from stores.open import open_store
+from sluicemq.stores.open import open_store
 from tests.containers.compose_project import ComposeProject
 from tests.containers.network import HUB
 from tests.hosts.commands import CommandError

@@ -3,12 +3,12 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts import retained_record
-from contracts.publish_record import PublishRecord
-from contracts.retained_view import RetainedEffect, RetainedView
 from coordinator.retained.compaction import compact_retained
 from coordinator.subscriptions.state import compact_subscriptions
-from kafkaio import Message
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_view import RetainedEffect, RetainedView
+from sluicemq.kafka_io import Message
 
 
 def retained_state(records):

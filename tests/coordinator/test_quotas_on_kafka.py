@@ -13,11 +13,11 @@ import pytest
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.stack.gateway import LISTENING, MqttAddress, gateway_part
 from admin.stack.ports import free_ports
-from contracts import quotas
 from edge.client import ConnectionLostError
 from edge.mqtt.packets import Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts import quotas
 from tests.coordinator.intake.test_inbox import committed, produce
 from tests.live.peers import V3_1_1, Peer, eventually, within
 

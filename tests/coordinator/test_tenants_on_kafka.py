@@ -6,11 +6,11 @@ import jwt
 import pytest
 
 from admin.tenants import TenantStatus, forget_tenant, store_limits
-from contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
 from edge.mqtt.packets import Connect
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import FAILURE
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.live.peers import V5, Peer, eventually, within
 from tests.live.raw import raw_connection
 

@@ -7,12 +7,12 @@ import pytest
 
 from admin.backup import restoring, saving
 from admin.errors import AdminError
-from contracts import wall_clock
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.properties import Properties
-from kafkaio.broker_clocks import BrokerClocks, Reading
-from sluicemq.kafka.connection import resolve
-from sluicemq.kafka.errors import ClockConflictError
+from sluicemq.contracts import wall_clock
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.connection import resolve
+from sluicemq.kafka_config.errors import ClockConflictError
+from sluicemq.kafka_io.broker_clocks import BrokerClocks, Reading
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.edge.gateway.link.test_wrong_clock import records_of
 from tests.live.peers import Peer, eventually

@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from admin.stack.gateway import MqttAddress
 from bench.up import running_up
-from configuration.integrations.file import read_integrations
+from sluicemq.configuration.integrations.file import read_integrations
 from tests.docs.test_references import ROOT
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, url, written
 from tests.live.conftest import connect  # noqa: F401 - a fixture

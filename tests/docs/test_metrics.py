@@ -17,11 +17,11 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from admin.api.metrics import ApiMetrics, EdgeLinks, IntegrationWorkers
 from admin.cluster.states import StateView
-from telemetry.integrations import IntegrationCollector, IntegrationStats
-from telemetry.registry import process_registry
+from sluicemq.telemetry.integrations import IntegrationCollector, IntegrationStats
+from sluicemq.telemetry.registry import process_registry
 from tests.admin.cluster.fakes import EDGE, WEBHOOK
 from tests.docs.metrics_page import DOCS, page_metrics, scraped_metrics
-from tests.telemetry.scraping import served
+from tests.sluicemq.telemetry.scraping import served
 
 pytestmark = pytest.mark.integration
 

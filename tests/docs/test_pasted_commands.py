@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from configuration.catalog import SETTINGS
+from sluicemq.configuration.catalog import SETTINGS
 from tests.docs.test_references import PAGES, ROOT
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))

@@ -9,12 +9,12 @@ import pytest
 
 from admin.stack.ports import LOOPBACK
 from bench.certificates import write_certificates
-from configuration.tls import client_context
 from edge.client import Client, new_session
 from edge.mqtt.packets import ConnAck, Connect, Disconnect, PubAck, Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
+from sluicemq.configuration.tls import client_context
 from tests.live.raw import Raw
 
 V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5

@@ -3,7 +3,7 @@
 import socket
 import ssl
 
-from configuration import tls
+from sluicemq.configuration import tls
 from tests.hosts.commands import run
 from tests.hosts.host import STATE
 from tests.hosts.network import ADDRESSES, SITE_LAN

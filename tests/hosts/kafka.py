@@ -4,8 +4,8 @@ from confluent_kafka import ElectionType, KafkaException
 from confluent_kafka.admin import AdminClient
 from kafka.errors import KafkaError
 
-from kafkaio import KafkaConnection
-from kafkaio.admin.python_admin import new_python_admin
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.admin.python_admin import new_python_admin
 from tests.hosts import certificates
 from tests.hosts.commands import wait_for
 from tests.hosts.network import ADDRESSES

@@ -2,8 +2,8 @@
 
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
-from identity.database import open_database
-from identity.users import Users
+from sluicemq.identity.database import open_database
+from sluicemq.identity.users import Users
 
 USER, PASSWORD = "ann", "a-long-password"
 

@@ -13,14 +13,14 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import ROUTED, SECONDS_TO_START, MqttAddress, gateway_part
 from admin.stack.ports import free_ports
 from admin.stack.supervisor import Supervisor
-from identity.answers import Rules
-from identity.credentials import BasicCredentials, ScramCredentials, X509Credentials
-from identity.database import open_database
-from identity.passwords import hash_password, scram_verifiers
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials, ScramCredentials, X509Credentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password, scram_verifiers
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.edge.gateway.listeners.guarded.authority import Authority, Issued
 from tests.edge.gateway.listeners.guarded.tls_clients import client_context
-from tests.identity.providers.tokens import SECRET
+from tests.sluicemq.identity.providers.tokens import SECRET
 
 PASSWORD = "right"
 

@@ -14,10 +14,10 @@ from admin.clients.administered import open_clients
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.properties import Properties
-from identity.database import open_database
-from identity.roles import UserRole
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from stores import open_store
+from sluicemq.identity.database import open_database
+from sluicemq.identity.roles import UserRole
+from sluicemq.stores import open_store
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, Peer
 

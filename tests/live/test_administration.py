@@ -11,8 +11,8 @@ from admin.api.services import Services
 from admin.cluster.cluster import ClusterSettings, ObservedCluster
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from identity.database import open_database
-from identity.roles import UserRole
+from sluicemq.identity.database import open_database
+from sluicemq.identity.roles import UserRole
 from tests.live.conftest import Connecting
 from tests.live.peers import eventually
 

@@ -8,10 +8,10 @@ from confluent_kafka.admin import AdminClient
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.application_shares import consumer_group, share_target
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
-from kafkaio.topics import create_topics
+from sluicemq.contracts.application_shares import consumer_group, share_target
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.topics import create_topics
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import Peer, eventually

@@ -16,7 +16,7 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
-from tests.stores.servers import eventually
+from tests.sluicemq.stores.servers import eventually
 from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600), pytest.mark.only_real("a browser")]

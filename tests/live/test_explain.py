@@ -14,11 +14,11 @@ from playwright.sync_api import expect
 from admin.stack.embedded import StackOptions
 from edge.mqtt.packets import Subscribe, Subscription
 from edge.mqtt.properties import Properties
-from identity.answers import Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.admin.topic_states import wait_until
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER, administered

@@ -5,9 +5,9 @@ import itertools
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import PubAck, Publish, Subscribe, Subscription, UnsubAck, Unsubscribe
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.topics import create_topics
 from tests.live.device import V5, device
 from tests.live.raw import raw_connection
 from tests.new_topics import await_leaders

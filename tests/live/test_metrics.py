@@ -9,7 +9,7 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from tests.docs.metrics_page import families, page_label_values, page_metrics, scraped_metrics, shown_name
 from tests.live.conftest import Connecting
-from tests.telemetry.scraping import Scrape
+from tests.sluicemq.telemetry.scraping import Scrape
 
 pytestmark = [
     pytest.mark.integration,

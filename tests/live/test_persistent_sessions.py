@@ -7,10 +7,10 @@ from confluent_kafka import Consumer, TopicPartition
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
 from edge.mqtt.packets import Connect, Disconnect, PubAck, PubComp, Publish, PubRec, PubRel, Unsubscribe
 from edge.mqtt.properties import Properties
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import eventually

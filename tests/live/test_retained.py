@@ -10,14 +10,14 @@ import pytest
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts import retained_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
 from edge.mqtt.packets import Publish, Subscribe, Subscription, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.clients import new_producer
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.kafka_io.clients import new_producer
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1, V3_1_1, V5, Peer, eventually, sibling, within
 from tests.live.raw import drain_uplink, raw_connection

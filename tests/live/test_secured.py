@@ -18,19 +18,19 @@ from ohmqtt.property import MQTTAuthProps, MQTTConnectProps
 from admin.stack.embedded import Stack
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from identity.answers import ClientType, Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.imports.mosquitto.migration import import_mosquitto
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.imports.mosquitto.migration import import_mosquitto
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.edge.integrations.systems import HttpEndpoint, integrating
-from tests.identity.providers.tokens import signed
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, V3_1_1, V5, eventually, sibling, within
 from tests.live.raw import Raw
 from tests.live.secured import PASSWORD, Secured, secured_gateways
 from tests.live.test_foreign_clients import PahoClient
+from tests.sluicemq.identity.providers.tokens import signed
 
 pytestmark = [pytest.mark.integration, pytest.mark.only_real("TLS, foreign clients and gateways of its own")]
 

@@ -14,11 +14,11 @@ import pytest
 from admin.cluster.states import StateReader
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.wheel import SOURCE
-from contracts.integration_session import CONNECT_PROPERTY
-from contracts.partitioner import partition_of
 from edge.mqtt.properties import Properties
-from kafkaio.clients import new_admin
-from stores import open_store
+from sluicemq.contracts.integration_session import CONNECT_PROPERTY
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.kafka_io.clients import new_admin
+from sluicemq.stores import open_store
 from tests.live.conftest import Connecting
 from tests.live.peers import Peer, eventually
 from tests.routing.hooks.test_failures import ALARM

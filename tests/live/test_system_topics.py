@@ -9,16 +9,16 @@ from confluent_kafka import Consumer, TopicPartition
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts import historical_record, state_record
-from contracts.cluster_settings import KEY_PREFIX
-from contracts.historical_record import HistoricalRecord
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import RULES_KEY_PREFIX
-from contracts.state_record import GatewayState, RouterState
 from edge.client import ConnectionLostError
 from edge.mqtt.packets import Publish, Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts import historical_record, state_record
+from sluicemq.contracts.cluster_settings import KEY_PREFIX
+from sluicemq.contracts.historical_record import HistoricalRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.ordering import RULES_KEY_PREFIX
+from sluicemq.contracts.state_record import GatewayState, RouterState
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, Peer, sibling
 

@@ -24,10 +24,10 @@ from admin.stack.embedded import StackOptions
 from edge.client import ConnectionLostError
 from edge.mqtt.packets import Subscription, Will
 from edge.mqtt.properties import Properties
-from identity.answers import Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.live.peers import V3_1_1, V5, within
 from tests.recipes import block_with
 from tests.stacks import disposable_stack

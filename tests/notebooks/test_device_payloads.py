@@ -10,10 +10,10 @@ import duckdb
 import pytest
 
 from admin.cli.notebooks import FOLDER, kernel_variables
-from tests.library.sparkplug import library
 from tests.live.peers import Peer
 from tests.notebooks.test_notebooks import execute
 from tests.routing.broker import Broker
+from tests.sluicemq.spark.sparkplug import library
 
 pytestmark = [
     pytest.mark.long,

@@ -11,11 +11,11 @@ import pytest
 
 from admin.stack import wheel
 from bench.packages import installed
-from contracts.kafka_topics import KafkaTopics
-from tests.library.messages import inbox
-from tests.library.platforms import OLDEST, SETTINGS, older_java, oldest_python
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.packaging.installation import Installation
 from tests.routing.broker import Broker
+from tests.sluicemq.spark.messages import inbox
+from tests.sluicemq.spark.platforms import OLDEST, SETTINGS, older_java, oldest_python
 
 pytestmark = pytest.mark.system
 

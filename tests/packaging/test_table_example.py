@@ -15,13 +15,13 @@ import pyspark
 import pytest
 
 from admin.stack.wheel import SOURCE
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.formats.archive import DELTA_PACKAGE
 from tests.live.peers import eventually
 from tests.routing.broker import Broker
-from tests.stores.servers import running
+from tests.sluicemq.stores.servers import running
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 

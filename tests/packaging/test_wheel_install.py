@@ -8,10 +8,10 @@ from contextlib import closing
 import pytest
 
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
-from stores import open_store
-from stores.historical import StatisticsStore
-from stores.messages import MessageRange, MessageStore
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.stores import open_store
+from sluicemq.stores.historical import StatisticsStore
+from sluicemq.stores.messages import MessageRange, MessageStore
 from tests.live.device import device
 from tests.live.peers import Peer, eventually
 from tests.packaging.installation import Installation
@@ -86,4 +86,4 @@ def test_the_wheel_can_be_built_for_a_spark_cluster_without_a_clone(installed, t
     done = installed.run("python", "-P", "-c", program, tmp_path)
     assert done.returncode == 0, done.stderr
     with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as packed:
-        assert {"routing/routes/daemon.py", "kafkaio/clients.py"} <= set(packed.namelist())
+        assert {"routing/routes/daemon.py", "sluicemq/kafka_io/clients.py"} <= set(packed.namelist())

@@ -17,17 +17,11 @@ pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).parents[2]
 ROOMS = (
-    "configuration",
-    "contracts",
     "edge",
-    "identity",
     "coordinator",
-    "kafkaio",
     "routing",
-    "stores",
     "sinks",
     "sluicemq",
-    "telemetry",
     "admin",
 )
 """The runtime packages; bench and tests may import more."""

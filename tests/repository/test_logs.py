@@ -8,16 +8,12 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 ROOMS = (
-    "configuration",
     "coordinator",
     "edge",
-    "identity",
-    "kafkaio",
     "routing",
-    "stores",
     "sinks",
-    "telemetry",
     "admin",
+    "sluicemq",
 )
 _LEVELS = {"debug", "info", "warning", "error", "exception", "critical", "log"}
 _SECRET = {

@@ -9,11 +9,11 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicCollec
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from contracts import probe_record, publish_record, retained_record, subscription_record
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
-from contracts.publish_record import PublishRecord, RouteHit
-from contracts.retained_record import RetainedRecord
-from contracts.subscription_record import SubscriptionRecord
+from sluicemq.contracts import probe_record, publish_record, retained_record, subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
+from sluicemq.contracts.publish_record import PublishRecord, RouteHit
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from tests.new_topics import TIMEOUT, await_leaders
 
 Header = tuple[str, bytes | None]

@@ -4,7 +4,7 @@ from typing import Any
 
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.route_table import ROUTES_TABLE_DDL
+from sluicemq.contracts.route_table import ROUTES_TABLE_DDL
 from sluicemq.formats.topics import shape_of
 
 RECORDS_DDL = (

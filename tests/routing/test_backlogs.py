@@ -8,9 +8,9 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql import SparkSession
 
-from contracts import probe_record
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.routed_record import decode_route
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.routed_record import decode_route
 from tests.routing.broker import Broker
 from tests.routing.running import running_router
 
@@ -31,7 +31,7 @@ def test_a_backlog_drains_in_bounded_batches(
 ) -> None:
     """Any backlog is routed, followed by the messages published meanwhile."""
     bound, backlog, live = 500, 3_000, 100
-    monkeypatch.setattr("sluicemq.kafka.source.OFFSETS_PER_BATCH", bound)
+    monkeypatch.setattr("sluicemq.kafka_config.source.OFFSETS_PER_BATCH", bound)
     broker.create_nodes("n1")
     broker.subscribe("c1", "b/#", "n1")
     padding = bytes(1024)

@@ -5,7 +5,6 @@ import pickle
 import pytest
 from pyspark.errors import PySparkException
 
-from kafkaio import KafkaConnection
 from routing import job
 from routing.connection_options import connection_options
 from routing.failures import Failure
@@ -14,9 +13,10 @@ from routing.records import sink_options
 from routing.replay import job as replay_job
 from routing.replay.replay import Replay
 from routing.routes.datasource import MqttRoutes
-from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError
-from sluicemq.kafka.security import PasswordLogin
-from sluicemq.kafka.source import source_options
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaConfigError
+from sluicemq.kafka_config.security import PasswordLogin
+from sluicemq.kafka_config.source import source_options
+from sluicemq.kafka_io import KafkaConnection
 
 PASSWORD = "correct-horse"
 

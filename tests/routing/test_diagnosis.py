@@ -9,8 +9,8 @@ from confluent_kafka import Producer
 from admin.cluster.problems import problems
 from admin.cluster.states import StateReader
 from admin.stack.heaps import router_heap
-from contracts.record_sizes import LARGEST_PACKET_BYTES, LARGEST_RECORD_BYTES, sized_for
 from routing.job import ACTIVE
+from sluicemq.contracts.record_sizes import LARGEST_PACKET_BYTES, LARGEST_RECORD_BYTES, sized_for
 from tests.job_process import job_process, wait_until_started
 from tests.routing.broker import Broker
 from tests.spark_session import submit_environment

@@ -2,10 +2,6 @@
 
 import pytest
 
-from contracts import drop_record
-from contracts.drop_record import MISSING_TOPIC, OVERSIZE, Drop
-from contracts.probe_record import is_answer
-from contracts.publish_record import QOS_HEADERS, RouteHit, routes_header
 from routing import job
 from routing.report_log import ReportLog
 from routing.size_guard import SizeLimits, drop_oversize
@@ -14,6 +10,10 @@ from routing.supervision.planning import QueryPlan
 from routing.supervision.survey import Survey
 from routing.transforms.drops import reported_to
 from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.contracts import drop_record
+from sluicemq.contracts.drop_record import MISSING_TOPIC, OVERSIZE, Drop
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.publish_record import QOS_HEADERS, RouteHit, routes_header
 from sluicemq.formats.message_table import PROBE_KEY
 
 pytestmark = pytest.mark.integration

@@ -10,11 +10,11 @@ import pytest
 from pyspark.sql import Observation
 from pyspark.sql import functions as F  # noqa: N812
 
-from contracts.kafka_topics import KafkaTopics
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
 from routing.pipeline import route
 from routing.size_guard import SizeLimits
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
 from tests.routing.rows import publishes, routes

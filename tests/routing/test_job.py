@@ -11,11 +11,11 @@ import pytest
 
 from admin.cluster.states import StateReader
 from bench.relay import KafkaRelay
-from contracts.probe_record import is_answer
-from contracts.routed_record import decode_route
 from routing.job import ACTIVE, STANDING_BY, parse_arguments
 from routing.supervision.router_log import RouterLog
 from routing.supervision.supervisor import PROOF_RECORDS
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.routed_record import decode_route
 from tests.job_process import job_process, kill_jvm, wait_until_started
 from tests.spark_session import submit_environment
 

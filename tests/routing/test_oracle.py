@@ -4,10 +4,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from pyspark.sql import SparkSession
 
-from contracts.publish_record import PublishRecord, RouteHit
-from contracts.publish_record import encode_headers as publish_headers
-from contracts.route_table import DEVICE, NODE, NODE0, SHARE, takes
-from contracts.routed_record import decode_route
+from sluicemq.contracts.publish_record import PublishRecord, RouteHit
+from sluicemq.contracts.publish_record import encode_headers as publish_headers
+from sluicemq.contracts.route_table import DEVICE, NODE, NODE0, SHARE, takes
+from sluicemq.contracts.routed_record import decode_route
 from sluicemq.formats.topics import matches, shape_of
 from tests.routing import rows
 from tests.routing.test_pipeline import routed, way

@@ -6,21 +6,21 @@ from pathlib import Path
 import pytest
 from pyspark.sql import SparkSession
 
-from contracts.partitioner import partition_of
-from contracts.persisted_record import clients_of
-from contracts.probe_record import encode_application_headers, encode_persisted_headers
-from contracts.publish_record import QOS_HEADERS, RouteHit, decode_routes, routes_header
-from contracts.record_format import Sharing
-from contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
-from contracts.routed_record import decode_route
-from contracts.subscription_record import SubscriptionRecord
 from routing.pipeline import route
 from routing.replay.replay import replayed
 from routing.routes.datasource import MqttRoutes
 from routing.supervision.survey import survey_table
 from routing.transforms.explained import explain_targets
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import clients_of
+from sluicemq.contracts.probe_record import encode_application_headers, encode_persisted_headers
+from sluicemq.contracts.publish_record import QOS_HEADERS, RouteHit, decode_routes, routes_header
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.topics import matches
-from sluicemq.kafka.source import source_options
+from sluicemq.kafka_config.source import source_options
 from tests.routing import rows
 from tests.routing.broker import Broker
 from tests.routing.running import running_router

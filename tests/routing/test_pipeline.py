@@ -7,9 +7,10 @@ from typing import Any
 import pytest
 from pyspark.sql import DataFrame, Row, SparkSession
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.probe_record import (
+from routing.pipeline import route
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.probe_record import (
     PROBE_KIND,
     ProbeAnswer,
     decode_answer,
@@ -17,11 +18,10 @@ from contracts.probe_record import (
     encode_share_headers,
     is_answer,
 )
-from contracts.publish_record import PublishRecord, RouteHit, decode, routes_header
-from contracts.publish_record import encode_headers as publish_headers
-from contracts.route_table import DEVICE, NODE0, SHARE
-from contracts.routed_record import Route, decode_route
-from routing.pipeline import route
+from sluicemq.contracts.publish_record import PublishRecord, RouteHit, decode, routes_header
+from sluicemq.contracts.publish_record import encode_headers as publish_headers
+from sluicemq.contracts.route_table import DEVICE, NODE0, SHARE
+from sluicemq.contracts.routed_record import Route, decode_route
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES

@@ -2,9 +2,9 @@
 
 import socket
 
-from kafkaio.offsets import Offsets
 from routing.records import running_brokers, sink_options
-from tests.kafkaio.mock_cluster import MockCluster
+from sluicemq.kafka_io.offsets import Offsets
+from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 
 
 def test_the_producer_never_expires_records() -> None:

@@ -6,11 +6,11 @@ import pytest
 from confluent_kafka import TopicPartition
 
 from admin.cluster.maintenance import remove_node
-from contracts.publish_record import RouteHit
 from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
 from routing.supervision.status_reporter import describe
-from telemetry.health import Health
+from sluicemq.contracts.publish_record import RouteHit
+from sluicemq.telemetry.health import Health
 from tests.routing.running import running_router
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]

@@ -4,10 +4,10 @@ import queue
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.clients import new_producer
 from routing import report_log
 from routing.report_log import ReportLog
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.clients import new_producer
 
 
 @pytest.mark.integration

@@ -8,22 +8,27 @@ import pytest
 from pyspark.errors import PySparkException
 
 from bench.chaos.plan import DERIVED, MOVED
-from contracts import probe_record, publish_record, subscription_record
-from contracts.application_shares import share_target
-from contracts.hooked_record import PASSED_PREFIX, encode_review, is_transformable
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.probe_record import PROBE_KIND
-from contracts.publish_record import PublishRecord, RouteHit
-from contracts.record_format import Sharing
-from contracts.retained_record import RetainedRecord, subscriptions_header
-from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND, SubscriptionRecord
-from kafkaio.recipient_lists import RecipientLists
 from routing.pipeline import route
 from routing.routes.partition import RoutePartition
+from sluicemq.contracts import probe_record, publish_record, subscription_record
+from sluicemq.contracts.application_shares import share_target
+from sluicemq.contracts.hooked_record import PASSED_PREFIX, encode_review, is_transformable
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.probe_record import PROBE_KIND
+from sluicemq.contracts.publish_record import PublishRecord, RouteHit
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.retained_record import RetainedRecord, subscriptions_header
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
+from sluicemq.contracts.subscription_record import (
+    APPLICATION_KIND,
+    DEVICE_KIND,
+    NODE_KIND,
+    SubscriptionRecord,
+)
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches, shape_of
+from sluicemq.kafka_io.recipient_lists import RecipientLists
 from tests.routing import rows
 from tests.routing.hooks.test_hooks import hooks
 from tests.simulation.hooks import DERIVE, MARK, MOVE, REDACT, VALIDATE, Hooks, hooks_file

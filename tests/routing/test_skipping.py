@@ -2,11 +2,11 @@
 
 import pytest
 
-from contracts.probe_record import is_answer
 from routing.job import Settings, prepare_query
 from routing.skipping import SkippedOffsets
 from routing.supervision.generations import Generation
 from routing.supervision.planning import QueryPlan
+from sluicemq.contracts.probe_record import is_answer
 from sluicemq.formats.message_table import PROBE_KEY
 
 pytestmark = pytest.mark.integration

@@ -13,18 +13,18 @@ from bench.chaos.history import DISCONNECTED, NEVER, Change, Wait
 from bench.chaos.plan import V4, V5, PublisherPlan, SubscriberPlan
 from bench.chaos.traffic import Publisher, Subscriber
 from bench.chaos.workload import client_of
-from contracts import session_event
-from contracts.command_answer import MOVED
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import CHANGE, DISCONNECT
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.writing import write_packet
-from kafkaio.writing import Writer
+from sluicemq.contracts import session_event
+from sluicemq.contracts.command_answer import MOVED
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_event import CHANGE, DISCONNECT
 from sluicemq.formats.mount_points import MountPoint
+from sluicemq.kafka_io.writing import Writer
 from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 

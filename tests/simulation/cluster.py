@@ -12,16 +12,16 @@ from typing import Any
 
 from admin.node import server
 from admin.stack.gateway import MqttAddress
-from contracts.consumer_groups import intake_group
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_format import NEWEST_FORMAT, Sharing, newest_format
 from coordinator.config import CoordinatorConfig
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.agreement import Agreement
-from kafkaio.settings_log import SettingsLog
-from kafkaio.topics import create_topics
-from telemetry.node import status_reporter
-from telemetry.node.observed import Observed
+from sluicemq.contracts.consumer_groups import intake_group
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.record_format import NEWEST_FORMAT, Sharing, newest_format
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.telemetry.node import status_reporter
+from sluicemq.telemetry.node.observed import Observed
 from tests.simulation import store
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.event_loop import EventLoop

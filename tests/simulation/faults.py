@@ -13,17 +13,17 @@ from admin.cluster.questions import Questions
 from admin.cluster.states import ALIVE
 from bench.chaos.context import until
 from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
-from contracts.record_format import NEWEST_FORMAT
-from contracts.state_record import GatewayState
-from contracts.trace_record import TraceSwitch, encode_switch
-from contracts.wall_clock import epoch_ms
 from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
-from kafkaio import KafkaException
-from kafkaio.writing import Writer
+from sluicemq.contracts.record_format import NEWEST_FORMAT
+from sluicemq.contracts.state_record import GatewayState
+from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.writing import Writer
 from tests.simulation import retention, store
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
 from tests.simulation.growing import try_to_grow

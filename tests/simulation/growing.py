@@ -5,7 +5,7 @@ import logging
 from admin.backup.logs import Logs
 from admin.errors import AdminError
 from admin.growing import grow
-from kafkaio.admin.inspection import Group
+from sluicemq.kafka_io.admin.inspection import Group
 from tests.simulation.kafka.broker import broker
 
 log = logging.getLogger(__name__)

@@ -7,8 +7,9 @@ from functools import cached_property
 
 from bench.chaos.history import HOOK_MARK
 from bench.chaos.plan import DERIVED, MOVED
-from contracts import retained_record
-from contracts.hooked_record import (
+from routing.hooks.configuration import HooksConfiguration
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.hooked_record import (
     PASSED_PREFIX,
     PUBLISH,
     RETAIN,
@@ -17,9 +18,8 @@ from contracts.hooked_record import (
     SETTLE,
     is_transformable,
 )
-from contracts.retained_record import HookStamp
-from contracts.routed_record import RULE_STRIDE, RULES
-from routing.hooks.configuration import HooksConfiguration
+from sluicemq.contracts.retained_record import HookStamp
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 from sluicemq.formats import headers as h
 from sluicemq.formats.sparkplug_topics import CERTIFICATE_PATTERN, is_birth
 

@@ -11,7 +11,8 @@ from tests.simulation.machine.scheduler import scheduler
 
 _ROLES = ("coordinator", "edge.gateway")
 _NUMBERED = (
-    *("admin", "bench", "contracts", "coordinator", "edge", "kafkaio", "sinks", "stores", "telemetry"),
+    *("admin", "bench", "coordinator", "edge", "sinks"),
+    *("sluicemq.contracts", "sluicemq.kafka_io", "sluicemq.stores", "sluicemq.telemetry"),
     *("tests.simulation", "asyncio", "concurrent.futures", "threading"),
 )
 
@@ -19,7 +20,9 @@ _NUMBERED = (
 def install():
     """Call it before any import of the product."""
     _fix_string_hashes()
-    assert "kafkaio" not in sys.modules, "the product was imported before the simulation was installed"
+    assert "sluicemq.kafka_io" not in sys.modules, (
+        "the product was imported before the simulation was installed"
+    )
     system.install()
     _replace_kafka_clients()
     _import_roles()
@@ -63,8 +66,8 @@ def _import_roles():
 
 def _keep_every_process_state():
     """These caches are sized for one process. Many restarts would evict the entry of a node that still runs."""
-    from kafkaio import shared_clients
-    from sluicemq.kafka import timeouts
+    from sluicemq.kafka_config import timeouts
+    from sluicemq.kafka_io import shared_clients
 
     shared_clients._of_process = functools.cache(shared_clients._of_process.__wrapped__)
     timeouts._round_trip = functools.cache(timeouts._round_trip.__wrapped__)
@@ -72,5 +75,5 @@ def _keep_every_process_state():
 
 def _exchange_cluster_time(left, entered):
     """Each process learns the cluster's time for itself. The product keeps it in a module's variable."""
-    clock = sys.modules["contracts.wall_clock"]
+    clock = sys.modules["sluicemq.contracts.wall_clock"]
     left.booted_at, clock._booted_at = clock._booted_at, getattr(entered, "booted_at", None)

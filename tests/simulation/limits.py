@@ -2,14 +2,14 @@
 
 import sys
 
-from contracts.read_ahead import ReadAheadBudget
-from contracts.record_sizes import MAX_PUBLISH_RECORD_BYTES
+from sluicemq.contracts.read_ahead import ReadAheadBudget
+from sluicemq.contracts.record_sizes import MAX_PUBLISH_RECORD_BYTES
 
-_RESERVED = "contracts.read_ahead:RESERVED_BYTES"
+_RESERVED = "sluicemq.contracts.read_ahead:RESERVED_BYTES"
 _BUDGET = 8_000
 """Bytes for all queues of a node, with a tiny `_RESERVED`. The setting allows no less than 1 MiB."""
 TINY = {
-    "contracts.link.retained:MAX_PAGE_BYTES": (600,),
+    "sluicemq.contracts.link.retained:MAX_PAGE_BYTES": (600,),
     "coordinator.delayed.scheduler:_BATCH_MESSAGES": (1, 3),
     "coordinator.forwarding.catch_up:_SLICE": (10, 50),
     "coordinator.forwarding.deferred:MAX_BYTES": (2_000,),
@@ -30,11 +30,11 @@ TINY = {
     "coordinator.shares.parked:PORTION": (2, 7),
     "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES": (4, 16),
     "edge.gateway.subscriptions.work_queue:BATCH": (5, 30),
-    "kafkaio.groups.worker:BATCH": (5, 30),
-    "kafkaio.ranges:_BATCH": (3,),
+    "sluicemq.kafka_io.groups.worker:BATCH": (5, 30),
+    "sluicemq.kafka_io.ranges:_BATCH": (3,),
     "sinks.persisted.folding:CHUNK_CHANGES": (3, 10),
     "sinks.persisted.folding:STEP_RECORDS": (4, 15),
-    "stores.port:PAGE_BYTES": (1_500, 6_000),
+    "sluicemq.stores.port:PAGE_BYTES": (1_500, 6_000),
     # New entries come last, so that seeds keep their choices of the others.
     "coordinator.sessions.ownership:MOST_EFFECTS": (3,),
     "coordinator.sessions.ownership:MOST_WILL_BYTES": (100,),
@@ -49,7 +49,7 @@ _SELDOM = {
         "tests.simulation.machine.sockets:_BUFFER_BYTES": 150,
         "edge.gateway.connections.unsent:WRITE_BYTES": 100,
     },
-    "wrapping_ids": {"contracts.persisted_record:_PACKET_IDS": 31},
+    "wrapping_ids": {"sluicemq.contracts.persisted_record:_PACKET_IDS": 31},
     # A second new subscriber of a filter then no longer fits into a publish's header.
     "full_headers": {
         "coordinator.subscriptions.pending_routes:_ROW_BYTES": MAX_PUBLISH_RECORD_BYTES // 2,
@@ -58,17 +58,24 @@ _SELDOM = {
     # Each payload is one that an edge caches, the intake has several consumers, heartbeats gather, and each downlink
     # has its own round of a proof.
     "like_many_edges": {
-        "contracts.link.pages:_SMALLEST_SINGLE": 1,
+        "sluicemq.contracts.link.pages:_SMALLEST_SINGLE": 1,
         "coordinator.intake.consumers:_SOURCES_PER_CONSUMER": 2,
         "coordinator.intake.reader:_GATHER_SECONDS_PER_SOURCE": 1.0,
-        "kafkaio.drain_barrier:_DOWNLINKS_PER_ROUND": 1,
-        "kafkaio.drain_barrier:UNKNOWN_PER_MARKER": 1,
+        "sluicemq.kafka_io.drain_barrier:_DOWNLINKS_PER_ROUND": 1,
+        "sluicemq.kafka_io.drain_barrier:UNKNOWN_PER_MARKER": 1,
     },
 }
 """These slow all traffic down, so few seeds have them. The names are traits of those seeds."""
 _SELDOM_SHARE = 0.08
-_POLLED = "kafkaio.ranges:_BATCH"
-_PACKAGES = ("contracts", "coordinator", "edge.gateway", "kafkaio", "sinks", "stores")
+_POLLED = "sluicemq.kafka_io.ranges:_BATCH"
+_PACKAGES = (
+    "coordinator",
+    "edge.gateway",
+    "sinks",
+    "sluicemq.contracts",
+    "sluicemq.kafka_io",
+    "sluicemq.stores",
+)
 
 
 def choose(random):

@@ -12,17 +12,17 @@ from admin.clients.commands import Commands
 from admin.clients.errors import NotReadyError
 from bench.chaos.history import LoginVisit
 from bench.chaos.plan import V4, V5, WILLS
-from contracts import session_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import NOT_AUTHORIZED
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
-from identity.answers import Rules
-from identity.filter_rules import FILTER, WITHHOLD
-from kafkaio.writing import Writer
+from sluicemq.contracts import session_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_event import NOT_AUTHORIZED
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.filter_rules import FILTER, WITHHOLD
+from sluicemq.kafka_io.writing import Writer
 from tests.simulation.clients import ADMINISTRATORS_KAFKA, RestartingPlan
 from tests.simulation.features import APPLICATION, ROOT
 from tests.simulation.kafka.broker import broker

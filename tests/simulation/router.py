@@ -4,22 +4,22 @@ import threading
 import time
 from contextlib import closing, suppress
 
-from contracts import subscription_record, typed_json
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import CLAIMS, KEY, POSITIONS, PositionRecord
-from kafkaio import KafkaException, TopicPartition
-from kafkaio.batches import last_per_key, poll_batch
-from kafkaio.clients import new_consumer, new_producer
-from kafkaio.drain_barrier import DrainBarrier
-from kafkaio.format_watch import FormatWatch
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.recipient_lists import RecipientLists
-from kafkaio.transformations import announce_transformations, create_hooked_topic
-from kafkaio.writing import driver_writer
 from routing.hooks.configuration import read_configuration
+from sluicemq.contracts import subscription_record, typed_json
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import CLAIMS, KEY, POSITIONS, PositionRecord
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import last_per_key, poll_batch
+from sluicemq.kafka_io.clients import new_consumer, new_producer
+from sluicemq.kafka_io.drain_barrier import DrainBarrier
+from sluicemq.kafka_io.format_watch import FormatWatch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.recipient_lists import RecipientLists
+from sluicemq.kafka_io.transformations import announce_transformations, create_hooked_topic
+from sluicemq.kafka_io.writing import driver_writer
 from tests.simulation.hooks import Hooks
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.scheduler import scheduler

@@ -7,15 +7,15 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
-from contracts import json_text
-from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KIND
-from contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, NODE, NODE0, SHARE, routes_of, takes
-from contracts.routed_record import TOPIC, encode_id
-from kafkaio.recipient_lists import NO_LISTS
+from sluicemq.contracts import json_text
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.probe_record import PROBE_KIND
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, NODE, NODE0, SHARE, routes_of, takes
+from sluicemq.contracts.routed_record import TOPIC, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import SHARE_PREFIX, matches
+from sluicemq.kafka_io.recipient_lists import NO_LISTS
 from tests.simulation.hooks import Hooks
 
 _COMPARED_HITS = 8

@@ -19,10 +19,10 @@ from bench.chaos.history import EDGE, NEVER, DropCounts, Failure, History, Node
 from bench.chaos.plan import Options
 from bench.chaos.verdict import judge
 from bench.chaos.workload import Workload
-from contracts import state_record
-from kafkaio.topics import create_topics
+from sluicemq.contracts import state_record
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.mount_points import MountPoint
+from sluicemq.kafka_io.topics import create_topics
 from tests.simulation import limits, logins, store, tenants
 from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster

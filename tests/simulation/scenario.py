@@ -8,7 +8,7 @@ from random import Random
 
 from bench.chaos.history import Limits
 from bench.chaos.plan import SHARING, ClientPlan
-from contracts.record_format import Sharing
+from sluicemq.contracts.record_format import Sharing
 from tests.simulation import limits
 from tests.simulation.cluster import Layout
 from tests.simulation.faults import BACKGROUND, FAULTS

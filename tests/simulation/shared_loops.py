@@ -4,7 +4,7 @@ import asyncio
 import threading
 import traceback
 
-from kafkaio.ranges import RangeReader
+from sluicemq.kafka_io.ranges import RangeReader
 from tests.simulation import store
 from tests.simulation.machine.scheduler import scheduler
 

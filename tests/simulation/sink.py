@@ -5,14 +5,14 @@ from contextlib import suppress
 
 import pyarrow as pa
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import KafkaException
-from kafkaio.format_watch import FormatWatch
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.store import StoreSettings
-from stores import Limits
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.format_watch import FormatWatch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.stores import Limits
 from tests.simulation import store
 from tests.sinks.persisted.rows import SCHEMA
 

@@ -4,9 +4,8 @@ import functools
 
 from sqlalchemy import StaticPool, make_url
 
-import stores.sql
-from stores import StoreUnavailableError, sql_engine
-from stores.tables import METADATA
+from sluicemq.stores import StoreUnavailableError, sql, sql_engine
+from sluicemq.stores.tables import METADATA
 from tests.simulation.machine.scheduler import Waiters, scheduler
 
 URL = "sqlite:///simulated.db"
@@ -50,7 +49,7 @@ def _remote(call):
     return remote
 
 
-class RemoteStore(stores.sql.SqlStore):
+class RemoteStore(sql.SqlStore):
     """A call never waits in its middle, so all stores can share one connection."""
 
     def close(self):
@@ -58,7 +57,7 @@ class RemoteStore(stores.sql.SqlStore):
             super().close()
 
 
-LocalStore = stores.sql.SqlStore
+LocalStore = sql.SqlStore
 REMOTE_CALLS = ("partition_position", "write", "release", "sweep", "backlogs", "page", "overflows", "waiting")
 for _name in REMOTE_CALLS:
     setattr(RemoteStore, _name, _remote(getattr(LocalStore, _name)))
@@ -77,4 +76,4 @@ def install():
     sql_engine.create = lambda url, *more: (
         server.engine.execution_options() if url == URL else create(url, *more)
     )
-    stores.sql.SqlStore = RemoteStore
+    sql.SqlStore = RemoteStore

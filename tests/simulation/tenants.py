@@ -7,11 +7,11 @@ from bench.chaos.history import History
 from bench.chaos.verdict import Guarantee, Verdict, judge
 from bench.chaos.workload import Workload
 from edge.gateway.access import access
-from identity.answers import NO_RULES, ClientType, Rules, Success
-from identity.chain import Chain
-from identity.filter_rules import FILTER
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
+from sluicemq.identity.answers import NO_RULES, ClientType, Rules, Success
+from sluicemq.identity.chain import Chain
+from sluicemq.identity.filter_rules import FILTER
 
 TENANTS = ("acme", "customers/globex")
 AUTHENTICATING = {"providers": ("jwt",)}

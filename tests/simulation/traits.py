@@ -8,7 +8,7 @@ from tests.simulation.limits import traits_of as traits_of_limits
 from tests.simulation.scenario import scenario_of
 
 _WINDOW = "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES"
-_PAGE = "contracts.link.retained:MAX_PAGE_BYTES"
+_PAGE = "sluicemq.contracts.link.retained:MAX_PAGE_BYTES"
 _SMALL = 100
 """Messages. A seed's traffic overflows a queue below this limit."""
 _SAMPLE = 20_000

@@ -5,13 +5,13 @@ from collections.abc import Callable, Iterator
 import pytest
 from pyspark.sql import SparkSession
 
-from contracts.kafka_topics import KafkaTopics
 from sinks.persisted.store import StoreSettings
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.conftest import LiveKafka
 from tests.sinks.log import Log
 from tests.sinks.publishes import Publishes
+from tests.sluicemq.stores.servers import StoreServer, running
 from tests.spark_session import spark_session
-from tests.stores.servers import StoreServer, running
 
 
 @pytest.fixture(scope="session")
@@ -34,7 +34,7 @@ def publishes(kafka: LiveKafka, unique: Callable[[str], str]) -> Publishes:
 
 @pytest.fixture(scope="module", params=["redis", "sqlite"])
 def server(request: pytest.FixtureRequest) -> Iterator[StoreServer]:
-    """One backend of each family; tests/stores checks that all behave alike."""
+    """One backend of each family; tests/sluicemq/stores checks that all behave alike."""
     with running(request.param) as server:
         yield server
 

@@ -7,12 +7,12 @@ from confluent_kafka import KafkaError, Message, Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from contracts import persisted_record, publish_record
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.persisted_log import PendingBacklog, Repeats
-from contracts.persisted_record import EventKind
-from contracts.publish_record import PublishRecord
-from contracts.routed_record import TOPIC, encode_id
+from sluicemq.contracts import persisted_record, publish_record
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.persisted_log import PendingBacklog, Repeats
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.routed_record import TOPIC, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from tests.new_topics import await_leaders

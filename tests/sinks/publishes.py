@@ -7,9 +7,9 @@ from confluent_kafka import Message, Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from contracts import probe_record, publish_record
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.publish_record import PublishRecord
+from sluicemq.contracts import probe_record, publish_record
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
 from tests.new_topics import await_leaders
 
 HOUR_MS = 3_600_000

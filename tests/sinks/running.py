@@ -16,7 +16,7 @@ from sinks.persisted import folding
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings, read_positions
 from sinks.supervision import Supervisor
-from stores import Store
+from sluicemq.stores import Store
 from tests.sinks.log import Log
 
 TIMEOUT = 120.0

@@ -12,15 +12,15 @@ from admin.cluster.states import StateReader
 from admin.stack.health_watch import watching_health
 from admin.stack.sink import Sinks
 from admin.stack.sink_announcement import announce_sinks
-from contracts.kafka_topics import KafkaTopics
 from sinks import job, running, status_reporter, supervision
 from sinks.errors import BatchFailedError, SinkFailedError
 from sinks.progress import Progress
 from sinks.status_reporter import StatusReporter
-from sluicemq.kafka.errors import KafkaAccessError
-from telemetry.health import Failure
-from tests.kafkaio.mock_cluster import MockCluster
-from tests.stores.servers import eventually
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaAccessError
+from sluicemq.telemetry.health import Failure
+from tests.sluicemq.kafka_io.mock_cluster import MockCluster
+from tests.sluicemq.stores.servers import eventually
 
 pytestmark = pytest.mark.integration
 
@@ -29,7 +29,7 @@ TOPICS = KafkaTopics()
 
 @pytest.fixture
 def cluster(monkeypatch):
-    monkeypatch.setattr("kafkaio.state_reporter.INTERVAL_SECONDS", 0.5)
+    monkeypatch.setattr("sluicemq.kafka_io.state_reporter.INTERVAL_SECONDS", 0.5)
     with closing(MockCluster()) as cluster:
         cluster.create(TOPICS.states)
         cluster.create(TOPICS.persisted)

@@ -10,7 +10,7 @@ import pytest
 
 from sinks.job import parse_arguments
 from sinks.persisted.store import StoreSettings
-from stores import Limits
+from sluicemq.stores import Limits
 from tests.job_process import kill_jvm
 from tests.sinks.log import Log
 from tests.sinks.process import sink_process, wait_until_started

@@ -11,10 +11,10 @@ from confluent_kafka import Producer
 
 from admin.stack.data_folder import DataFolder
 from admin.stack.sink import Sinks, sink_part
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.record_sizes import LARGEST_PACKET_BYTES, LARGEST_RECORD_BYTES, sized_for
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.record_sizes import LARGEST_PACKET_BYTES, LARGEST_RECORD_BYTES, sized_for
+from sluicemq.contracts.wall_clock import epoch_ms
 from tests.routing.broker import Broker
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kafkaio import KafkaConnection
 from sinks.errors import LogUnavailableError, StoreAheadError
 from sinks.log import check_ends, log_ends
+from sluicemq.kafka_io import KafkaConnection
 from tests.sinks.log import Log
 
 

@@ -14,10 +14,10 @@ from sinks.metrics import PREFIX, QueryCheck, SinkCollector, StoreCheck, last_pr
 from sinks.outcomes import Counters
 from sinks.progress import Progress
 from sinks.supervision import Supervisor
-from stores import StoreUnavailableError
-from telemetry.last_batch import LastBatchCollector
+from sluicemq.stores import StoreUnavailableError
+from sluicemq.telemetry.last_batch import LastBatchCollector
 from tests.docs.metrics_page import page_metrics, scraped_metrics
-from tests.telemetry.scraping import served
+from tests.sluicemq.telemetry.scraping import served
 
 
 class FakeLog:

@@ -11,22 +11,22 @@ import redis
 from pyspark.sql import SparkSession
 
 from admin.kafka_topics import topic_administration
-from contracts.kafka_topics import KafkaTopic
-from contracts.persisted_record import clients_of
-from contracts.record_format import Sharing
-from kafkaio.recipient_lists import RecipientLists
-from kafkaio.topics import delete_records
 from sinks.batches import run_on_workers
 from sinks.errors import StoreAheadError
 from sinks.log import read_log
 from sinks.metrics import QueryCheck
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings
-from stores import Limits, Store
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.contracts.persisted_record import clients_of
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.kafka_io.recipient_lists import RecipientLists
+from sluicemq.kafka_io.topics import delete_records
+from sluicemq.stores import Limits, Store
 from tests.sinks.log import Log
 from tests.sinks.running import empty, kept_copy, running_sink, store_all, stored, wait_for_end
-from tests.stores.rows import message, write
-from tests.stores.servers import StoreServer, eventually, running
+from tests.sluicemq.stores.rows import message, write
+from tests.sluicemq.stores.servers import StoreServer, eventually, running
 
 pytestmark = pytest.mark.integration
 long_on_sqlite = pytest.mark.parametrize(

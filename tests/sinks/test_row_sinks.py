@@ -13,16 +13,16 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 from pyspark.sql import SparkSession
 
-from contracts import historical_record
-from contracts.historical_record import HistoricalRecord
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sinks.historical import job as historical_job
 from sinks.historical.rows import HistoricalFormat
 from sinks.messages import job as messages_job
 from sinks.row_destination import RowDestination, RowSink
 from sinks.supervision import Supervisor
-from stores.historical import StatisticsStore
-from stores.messages import FoundMessage, MessageRange, MessageStore
+from sluicemq.contracts import historical_record
+from sluicemq.contracts.historical_record import HistoricalRecord
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.stores.historical import StatisticsStore
+from sluicemq.stores.messages import FoundMessage, MessageRange, MessageStore
 from tests.conftest import LiveKafka
 from tests.job_process import kill_jvm
 from tests.new_topics import await_leaders

@@ -11,7 +11,7 @@ from sinks import running
 from sinks.errors import SinkFailedError
 from sinks.progress import Progress
 from sinks.running import STARTED, Sink, run_sinks
-from telemetry.settings import TelemetrySettings
+from sluicemq.telemetry.settings import TelemetrySettings
 
 QUIET = TelemetrySettings()
 

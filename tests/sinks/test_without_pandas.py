@@ -6,7 +6,7 @@ import sys
 import pyarrow as pa
 import pytest
 
-from contracts.persisted_record import EventKind
+from sluicemq.contracts.persisted_record import EventKind
 from tests.sinks.persisted.rows import arrow, event, message
 
 pytestmark = pytest.mark.integration

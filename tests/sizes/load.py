@@ -11,13 +11,13 @@ from pathlib import Path
 
 import uvloop
 
-from contracts.publish_record import MessageProperties, property_headers
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.clients import new_producer
-from stores import open_store
+from sluicemq.contracts.publish_record import MessageProperties, property_headers
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.stores import open_store
 
 KINDS = ("devices", "applications", "groups", "clean")
 HOOKS = """

@@ -9,8 +9,8 @@ import uvloop
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.fleet.waiting import until
 from edge.mqtt.packets import Subscription
-from kafkaio.offsets import Offsets
-from stores import open_store
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.stores import open_store
 from tests.sizes.load import PATIENCE, connect, for_each
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]

@@ -25,7 +25,6 @@ def test_the_package_needs_no_pyspark(tmp_path):
     ("file", "arguments"),
     [
         ("routing.py", ["-c", "from sluicemq.spark import routes"]),
-        ("contracts/__init__.py", ["-c", "from sluicemq.spark import routes"]),
         ("admin.py", ["-m", "sluicemq", "--version"]),
     ],
 )

@@ -2,9 +2,9 @@
 
 from contextlib import asynccontextmanager, closing
 
-from contracts.partitioner import partition_of
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
-from stores import open_store
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.stores import open_store
 from tests.live.device import device, numbered, publish_all
 from tests.live.peers import Peer, eventually, within
 

@@ -7,19 +7,19 @@ from contextlib import closing
 
 import pytest
 
-from identity.credentials import BasicCredentials, ScramCredentials, X509Credentials
-from identity.database import open_database
-from identity.passwords import hash_password, scram_verifiers
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.credentials import BasicCredentials, ScramCredentials, X509Credentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password, scram_verifiers
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.upgrade.release import SECOND, Release
 
 pytestmark = pytest.mark.integration
 
 _GATEWAY = """
 import sys
-from identity.basic import BasicProvider
-from identity.database import open_database
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.basic import BasicProvider
+from sluicemq.identity.database import open_database
+from sluicemq.identity.stored_credentials import StoredCredentials
 stored = StoredCredentials(open_database(sys.argv[1]))
 print(hasattr(stored, "set_enabled"), flush=True)
 for _ in sys.stdin:

@@ -18,13 +18,13 @@ from admin.stack.gateway import MqttAddress, gateway_part
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.persisted_record import clients_of
 from edge.mqtt.packets import Will
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import clients_of
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.live.peers import eventually
 from tests.upgrade.release import FIFTH, LATEST, Release
 from tests.upgrade.sessions import (

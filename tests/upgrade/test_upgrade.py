@@ -13,13 +13,13 @@ from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.cluster.differences import differences, running_values
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.stacks import extra_gateways
-from contracts.cluster_settings import STORE
-from contracts.partitioner import partition_of
-from contracts.state_record import SESSION_SINK
 from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from kafkaio.topics import partition_count
+from sluicemq.contracts.cluster_settings import STORE
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.state_record import SESSION_SINK
+from sluicemq.kafka_io.topics import partition_count
 from tests.live.device import device, publish_all
 from tests.live.peers import eventually, within
 from tests.upgrade.release import FIFTH, FIRST, FOURTH, LATEST, SECOND, THIRD, Release

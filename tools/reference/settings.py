@@ -5,8 +5,8 @@ import inspect
 from collections.abc import Iterator
 from itertools import pairwise
 
-from configuration.catalog import SECTIONS
-from configuration.model import Section
+from sluicemq.configuration.catalog import SECTIONS
+from sluicemq.configuration.model import Section
 from tools.reference.markdown import literal, table
 
 _HEADER = ("Key", "Variable", "Default", "Description")

@@ -1,6 +1,6 @@
 """How many topics and partitions a deployment needs."""
 
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tools.reference.markdown import table
 
 _HEADER = ("For", "Topics", "Partitions", "Of these, compacted")

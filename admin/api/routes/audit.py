@@ -4,7 +4,7 @@ from fastapi import APIRouter
 
 from admin.api.caller import Administrator, AppServices
 from admin.api.paging import Limit, Offset, Page, Search
-from identity.audit import AuditEntry
+from sluicemq.identity.audit import AuditEntry
 
 router = APIRouter(prefix="/audit", tags=["audit trail"])
 

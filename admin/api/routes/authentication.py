@@ -11,11 +11,11 @@ from admin.api.caller import Administrator, AppServices, Caller, Viewer
 from admin.api.path_names import PathName
 from admin.api.revisions import Revision
 from admin.api.services import Services
-from contracts.state_record import Authentication
-from identity.errors import InvalidError
-from identity.provider_choices import ProviderChoices, files_of, provider_settings, secrets_of
-from identity.roles import UserRole
-from identity.settings import PROVIDERS
+from sluicemq.contracts.state_record import Authentication
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.provider_choices import ProviderChoices, files_of, provider_settings, secrets_of
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.settings import PROVIDERS
 
 router = APIRouter(prefix="/authentication", tags=["authentication"])
 

@@ -7,10 +7,10 @@ from pydantic import BaseModel, computed_field
 
 from admin.api.caller import AppServices, Operator, Viewer
 from admin.api.paging import Limit, Offset, Page, Search, page
-from contracts.wall_clock import epoch_ms
-from identity.block_list import Block, Subject
-from identity.errors import EntryNotFoundError
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.mount_points import split_client_id
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.errors import EntryNotFoundError
 
 router = APIRouter(tags=["blocked and unauthorized clients"])
 

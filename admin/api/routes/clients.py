@@ -16,9 +16,9 @@ from admin.clients.handover import Handover
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.sessions import ClientQuery
 from admin.diagnosis.inquiry import queue_drops
-from contracts.client_activity import PUBLISH
-from contracts.login import ANY_LOGIN
-from contracts.session_event import APPLICATION
+from sluicemq.contracts.client_activity import PUBLISH
+from sluicemq.contracts.login import ANY_LOGIN
+from sluicemq.contracts.session_event import APPLICATION
 
 router = APIRouter(tags=["clients"])
 

@@ -19,17 +19,17 @@ from admin.api.paging import Limit, Offset, Page, Search, Tenant, page
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from admin.api.revisions import Revision
-from identity.credentials import Credentials
-from identity.errors import ChangedMeanwhileError, InvalidError
-from identity.imports import credentials_file
-from identity.imports.credentials_export import export_credentials
-from identity.imports.csv_rows import MAX_IMPORT_BYTES
-from identity.imports.import_report import widened_access
-from identity.mount_points import NO_TENANT_NAMED
-from identity.mounted_rules import with_moved_rules
-from identity.rules import Permissions
-from identity.tenant_choice import TenantChoice
 from sluicemq.formats.text_files import MIB, TextFileError, decode_text
+from sluicemq.identity.credentials import Credentials
+from sluicemq.identity.errors import ChangedMeanwhileError, InvalidError
+from sluicemq.identity.imports import credentials_file
+from sluicemq.identity.imports.credentials_export import export_credentials
+from sluicemq.identity.imports.csv_rows import MAX_IMPORT_BYTES
+from sluicemq.identity.imports.import_report import widened_access
+from sluicemq.identity.mount_points import NO_TENANT_NAMED
+from sluicemq.identity.mounted_rules import with_moved_rules
+from sluicemq.identity.rules import Permissions
+from sluicemq.identity.tenant_choice import TenantChoice
 
 router = APIRouter(tags=["credentials"])
 

@@ -11,8 +11,8 @@ from admin.api.unhooked import HIDDEN_TOPIC, SeesUnhooked
 from admin.clients.errors import ConflictError
 from admin.cluster.cluster import ObservedCluster
 from admin.cluster.states import ALIVE
-from contracts.hook_trial import HookCounts, TrialWanted
-from contracts.state_record import HOOKS_CHECK, HookState, RouterState
+from sluicemq.contracts.hook_trial import HookCounts, TrialWanted
+from sluicemq.contracts.state_record import HOOKS_CHECK, HookState, RouterState
 
 router = APIRouter(prefix="/hooks", tags=["cluster"])
 

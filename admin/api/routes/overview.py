@@ -18,7 +18,7 @@ from admin.cluster.overview import Overview, SinkSummary, sinks_of
 from admin.cluster.recent import Sample
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import ALIVE
-from identity.errors import InvalidError
+from sluicemq.identity.errors import InvalidError
 
 _HOUR_MS = 3_600_000
 _STEPS = 120

@@ -13,10 +13,10 @@ from admin.clients.view import ClusterView
 from admin.cluster.receivers import Message, RouteTest, RoutingContext, route_test
 from admin.diagnosis.causes import Explanation, Question
 from admin.diagnosis.inquiry import inquire
-from contracts.session_record import CONNECTED
-from identity.errors import InvalidError
+from sluicemq.contracts.session_record import CONNECTED
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, validate_topic
+from sluicemq.identity.errors import InvalidError
 
 router = APIRouter(tags=["cluster"])
 

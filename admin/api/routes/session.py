@@ -10,7 +10,7 @@ from admin.api.attempts import address_of
 from admin.api.auditing import UNKNOWN_USER, record
 from admin.api.caller import COOKIE, AppServices, Caller, Viewer, csrf_token
 from admin.api.problems import ProblemError
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 
 LOGIN_SECONDS = 8 * 3_600
 """The lifetime of a browser session: one work shift."""

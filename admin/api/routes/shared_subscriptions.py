@@ -15,7 +15,7 @@ from admin.api.problems import ProblemError
 from admin.api.services import Services
 from admin.cluster.cluster import ObservedCluster
 from admin.share_entities import Reconciliation, ShareEntities, ShareEntity
-from identity.errors import EntryNotFoundError
+from sluicemq.identity.errors import EntryNotFoundError
 
 router = APIRouter(prefix="/shared-subscriptions", tags=["shared subscriptions"])
 

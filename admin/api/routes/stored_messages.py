@@ -10,9 +10,9 @@ from admin.api.messages_models import PayloadModel, PropertiesModel
 from admin.api.paging import Limit, Offset, Page, Search
 from admin.api.unhooked import UnhookedViewer
 from admin.clients.errors import RejectedError
-from contracts import publish_record
+from sluicemq.contracts import publish_record
 from sluicemq.formats.errors import TopicError
-from stores.messages import FoundMessage, MessageRange, StoredTopic
+from sluicemq.stores.messages import FoundMessage, MessageRange, StoredTopic
 
 router = APIRouter(prefix="/stored-messages", tags=["stored messages"])
 

@@ -13,10 +13,10 @@ from admin.api.path_names import PathName
 from admin.api.revisions import Revision
 from admin.kafka_errors import admin_errors
 from admin.tenants import TenantStatus, store_limits, tenants_of
-from contracts import tenant_record
-from contracts.tenant_record import TenantLimits
-from identity.mount_points import typed_mount_point
-from identity.revisions import check_revision, revision_of
+from sluicemq.contracts import tenant_record
+from sluicemq.contracts.tenant_record import TenantLimits
+from sluicemq.identity.mount_points import typed_mount_point
+from sluicemq.identity.revisions import check_revision, revision_of
 
 router = APIRouter(prefix="/tenants", tags=["tenants"])
 

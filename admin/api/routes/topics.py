@@ -13,9 +13,9 @@ from admin.clients.administered import AdministeredClients
 from admin.clients.search import matcher
 from admin.clients.topic_tree import Branch, fixed_branches, value_of, visible_branches
 from admin.errors import NotConfiguredError
-from contracts.wall_clock import epoch_ms
-from identity.changes import record_change
-from identity.roles import UserRole
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.identity.changes import record_change
+from sluicemq.identity.roles import UserRole
 
 router = APIRouter(prefix="/topic-tree", tags=["messages"])
 

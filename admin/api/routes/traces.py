@@ -11,7 +11,7 @@ from admin.api.dependencies import NeedsCluster
 from admin.api.unhooked import UnhookedViewer
 from admin.clients.errors import RejectedError
 from admin.cluster.running_traces import TraceReport
-from contracts.trace_record import LONGEST_SECONDS
+from sluicemq.contracts.trace_record import LONGEST_SECONDS
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, validate_filter
 

@@ -11,9 +11,9 @@ from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from admin.api.revisions import Revision
-from identity.logins import Login
-from identity.roles import UserRole
-from identity.users import User, check_password
+from sluicemq.identity.logins import Login
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.users import User, check_password
 
 MAX_TOKEN_DAYS = 3_650
 

@@ -13,7 +13,7 @@ from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
 from admin.formatting import ago, counted, timestamp
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.mount_points import split_client_id
 
 SUBJECTS = {"client-id": "Client ID", "username": "User name", "address": "Address"}

@@ -10,7 +10,7 @@ from admin.console.listing import Cell
 from admin.console.view import View
 from admin.console.widgets import facts, heading
 from admin.formatting import ago, counted, size
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 
 Facts = list[tuple[str, Cell | str]]
 

@@ -14,7 +14,7 @@ from admin.console.rule_text import rules_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from identity.limits import Limits
+from sluicemq.identity.limits import Limits
 
 _KINDS = {"basic": "Basic", "x509": "X.509", "scram": "SCRAM"}
 _DISABLE = (

@@ -9,7 +9,7 @@ from admin.api.path_names import encode_name
 from admin.console.fields import choice_field, lines_field, text_field, typed, typed_lines
 from admin.console.listing import Row
 from admin.console.view import View
-from identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
+from sluicemq.identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
 
 _KINDS = {
     "basic": "Basic: client ID, user name, password",

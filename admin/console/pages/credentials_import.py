@@ -11,8 +11,8 @@ from admin.console.calls import ApiError
 from admin.console.fields import lines_field, text_field, typed
 from admin.console.view import View, sentence
 from admin.console.widgets import notice
-from identity.imports.csv_rows import MAX_IMPORT_BYTES
 from sluicemq.formats.text_files import MIB, TextFileError, decode_text
+from sluicemq.identity.imports.csv_rows import MAX_IMPORT_BYTES
 
 Report = dict[str, Any]
 """The answer of `POST /credentials/import`."""

@@ -12,8 +12,8 @@ from admin.console.dialogs import form_dialog
 from admin.console.fields import text_field
 from admin.console.listing import Row
 from admin.console.view import View
-from identity.errors import InvalidError
-from identity.limits import LABELS, NO_LIMITS, with_typed_limits
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.limits import LABELS, NO_LIMITS, with_typed_limits
 
 _HINTS = {
     "connections": "Client IDs on each gateway; the newest above it are disconnected",

@@ -10,7 +10,7 @@ from admin.console.fields import choice_field
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import heading, page_head
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 
 _SPANS = {
     "3600": "Last hour",

@@ -12,7 +12,7 @@ from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
 from admin.formatting import ago, duration, listed
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0
 _KINDS = {"bridge": "MQTT bridge", "webhook": "Webhook", "to_kafka": "To Kafka", "from_kafka": "From Kafka"}

@@ -7,7 +7,7 @@ from admin.console.shell import console_page
 from admin.console.static_files import STATIC
 from admin.console.view import View
 from admin.console.widgets import page_head
-from contracts.state_record import EDGE
+from sluicemq.contracts.state_record import EDGE
 
 
 class _MqttClient(

@@ -15,9 +15,9 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import facts, heading, notice, page_head
 from admin.formatting import ago, counted, duration, listed, node_kind, rate, size, timestamp
-from contracts.state_record import BUSY_WAIT_SECONDS, COORDINATOR, EDGE
-from contracts.wall_clock import epoch_ms
-from sluicemq.kafka.timeouts import SLOW_SECONDS
+from sluicemq.contracts.state_record import BUSY_WAIT_SECONDS, COORDINATOR, EDGE
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_config.timeouts import SLOW_SECONDS
 
 REFRESH_SECONDS = 5.0
 NODE_STATES = {

@@ -14,8 +14,8 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import Figures, facts, heading, notice, page_head
 from admin.formatting import counted, listed, rate, timestamp
-from contracts.state_record import DiskState
-from telemetry.escaping import printable
+from sluicemq.contracts.state_record import DiskState
+from sluicemq.telemetry.escaping import printable
 
 REFRESH_SECONDS = 5.0
 """Matches the gateways' reporting interval."""

@@ -12,8 +12,8 @@ from admin.console.calls import ApiError
 from admin.console.fields import choice_field, lines_field, number_field, text_field, typed, typed_lines
 from admin.console.listing import Row
 from admin.console.view import View
-from configuration.json_syntax import describe_json_error
-from identity.rules import Action
+from sluicemq.configuration.json_syntax import describe_json_error
+from sluicemq.identity.rules import Action
 
 _KEPT = "Leave empty to keep the stored secret"
 

@@ -12,8 +12,8 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import heading, notice, page_head
 from admin.formatting import listed
-from identity.roles import UserRole
-from identity.settings import ENVIRONMENT
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.settings import ENVIRONMENT
 
 
 @console_page("/providers", "Authentication")

@@ -11,7 +11,7 @@ from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
 from admin.formatting import ago, size, timestamp
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 
 
 @console_page("/retained", "Retained messages")

@@ -12,7 +12,7 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import facts, heading, notice, page_head
 from admin.formatting import ago, counted, duration, listed, timestamp
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0
 

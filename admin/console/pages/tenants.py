@@ -17,8 +17,8 @@ from admin.console.view import View
 from admin.console.widgets import page_head
 from admin.formatting import size
 from admin.tenants import LABELS, described, with_typed_limits
-from contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
-from identity.errors import InvalidError
+from sluicemq.contracts.tenant_record import NO_TENANT_LIMITS, TenantLimits
+from sluicemq.identity.errors import InvalidError
 
 _HINTS = {
     "sessions": "Connected or not; existing ones are kept",

@@ -23,7 +23,7 @@ from bench.chaos.history import (
     Session,
 )
 from bench.chaos.verdict.periods import Clock, Period, outside
-from contracts.presence_record import NODE_LOST
+from sluicemq.contracts.presence_record import NODE_LOST
 
 DUE = 30.0
 """Healthy seconds in which a message or answer must arrive. The worst case is a backlog on a saturated machine."""

@@ -15,7 +15,7 @@ from bench.chaos.verdict.health import DUE, RECENT
 from bench.chaos.verdict.periods import Clock
 from bench.chaos.verdict.receivers import Evidence
 from bench.chaos.verdict.repeats import unacknowledged
-from contracts.presence_record import ENDED, OFFLINE, ONLINE, PresenceChange
+from sluicemq.contracts.presence_record import ENDED, OFFLINE, ONLINE, PresenceChange
 from sluicemq.formats.system_topics import PRESENCE
 
 _PRECEDING = {OFFLINE: ONLINE, ENDED: OFFLINE}

@@ -7,23 +7,23 @@ from contextlib import closing, suppress
 from heapq import merge
 from itertools import groupby
 
-from contracts.application_progress import offsets_of, unfinished
-from contracts.link.application_shares import parse_group
-from contracts.persisted_log import Repeats, is_below_qos_2
-from contracts.persisted_record import Message, decode, encode_key
-from contracts.session_event import APPLICATION
-from contracts.shared_record import is_group
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.backlogs import Backlogs, Queue
 from coordinator.sessions.returns.state import Portion, Read
-from kafkaio import KafkaException
-from kafkaio.batches import offset_of
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
-from kafkaio.topic_cache import MISSING
+from sluicemq.contracts.application_progress import offsets_of, unfinished
+from sluicemq.contracts.link.application_shares import parse_group
+from sluicemq.contracts.persisted_log import Repeats, is_below_qos_2
+from sluicemq.contracts.persisted_record import Message, decode, encode_key
+from sluicemq.contracts.session_event import APPLICATION
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.errors import RecordError, TopicError
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.topic_cache import MISSING
 
 PORTION, PORTION_BYTES = 2_000, 4 << 20
 """The most messages that one read looks at. CONNECTs wait for their transaction."""

@@ -11,11 +11,12 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from contracts.application_progress import Progress, only, unfinished, with_completed, with_returned
-from contracts.overflow import Overflow
-from contracts.persisted_record import Message
-from contracts.session_event import APPLICATION, DEVICE, QueuedLate, SharesDeclined, Subscription
-from contracts.session_record import (
+from coordinator.sessions.effects import Clear, Effect, Return, Store
+from sluicemq.contracts.application_progress import Progress, only, unfinished, with_completed, with_returned
+from sluicemq.contracts.overflow import Overflow
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.session_event import APPLICATION, DEVICE, QueuedLate, SharesDeclined, Subscription
+from sluicemq.contracts.session_record import (
     CONNECTED,
     OFFLINE,
     PendingReturn,
@@ -23,8 +24,7 @@ from contracts.session_record import (
     progress_key,
     return_key,
 )
-from contracts.shared_record import is_group
-from coordinator.sessions.effects import Clear, Effect, Return, Store
+from sluicemq.contracts.shared_record import is_group
 
 _MOST_SPANS = 2_000  # bounds the progress record; only mixed QoS after the loss of a node needs more
 _ENDED = "ended"  # the name of the entry for an ended DEVICE's whole queue

@@ -5,13 +5,13 @@ A partition's state is committed together with its deliveries, and reloaded if t
 
 from dataclasses import dataclass, field
 
-from contracts import publish_record
-from contracts.application_shares import GroupDeduplication, is_of_application_share
-from contracts.probe_record import is_answer
-from contracts.routed_record import decode_route
-from contracts.share_strategies import Origin
-from contracts.shared_record import RecordHeaders
 from coordinator.shares.applications.members import Member
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.application_shares import GroupDeduplication, is_of_application_share
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.share_strategies import Origin
+from sluicemq.contracts.shared_record import RecordHeaders
 from sluicemq.formats.errors import RecordError
 
 
@@ -20,7 +20,7 @@ class GroupMessage:
     """A message that is not a duplicate."""
 
     source: int
-    """Its new source partition (contracts.application_shares.source_of)."""
+    """Its new source partition (sluicemq.contracts.application_shares.source_of)."""
     offset: int
     """In the shared-subscription topic."""
     qos: int

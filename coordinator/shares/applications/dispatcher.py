@@ -10,25 +10,25 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import override
 
-from contracts import shared_record
-from contracts.application_shares import GroupDeduplication, consumer_group, share_target, source_of
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
-from kafkaio import (
+from sluicemq.contracts import shared_record
+from sluicemq.contracts.application_shares import GroupDeduplication, consumer_group, share_target, source_of
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import ShareFilter
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import (
     Message,
     TopicPartition,
 )
-from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
-from kafkaio.groups.worker import GroupWorker
-from kafkaio.metadata import Metadata
-from kafkaio.records import position_of, record_headers
-from kafkaio.transactions import Transaction
-from sluicemq.formats.errors import RecordError
-from sluicemq.formats.topics import ShareFilter
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_io.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
+from sluicemq.kafka_io.groups.worker import GroupWorker
+from sluicemq.kafka_io.metadata import Metadata
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.kafka_io.transactions import Transaction
 
 log = logging.getLogger(__name__)
 

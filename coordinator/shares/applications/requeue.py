@@ -3,10 +3,10 @@
 import time
 from itertools import count
 
-from contracts.application_shares import source_of
-from contracts.link.application_shares import parse_group
-from contracts.shared_record import RecordHeaders, encode_dispatched
 from coordinator.context import CoordinatorContext
+from sluicemq.contracts.application_shares import source_of
+from sluicemq.contracts.link.application_shares import parse_group
+from sluicemq.contracts.shared_record import RecordHeaders, encode_dispatched
 
 # Ascending ids, which the dispatchers of earlier releases do not take for duplicates.
 _IDS = count(time.time_ns() // 1_000)

@@ -7,7 +7,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
-from contracts.link.application_shares import (
+from coordinator.context import CoordinatorContext
+from coordinator.services import Answer, Peer
+from coordinator.shares.applications.dispatcher import GroupDispatcher
+from coordinator.shares.applications.members import Member, Members
+from coordinator.shares.applications.start_offsets import StartOffsets
+from coordinator.subscriptions.groups import ShareGroups
+from sluicemq.contracts.link.application_shares import (
     JoinShare,
     LeaveShare,
     PrepareShare,
@@ -16,14 +22,8 @@ from contracts.link.application_shares import (
     ShareRejection,
     parse_group,
 )
-from contracts.link.leases import Fence
-from coordinator.context import CoordinatorContext
-from coordinator.services import Answer, Peer
-from coordinator.shares.applications.dispatcher import GroupDispatcher
-from coordinator.shares.applications.members import Member, Members
-from coordinator.shares.applications.start_offsets import StartOffsets
-from coordinator.subscriptions.groups import ShareGroups
-from telemetry.health import Failure
+from sluicemq.contracts.link.leases import Fence
+from sluicemq.telemetry.health import Failure
 
 log = logging.getLogger(__name__)
 
@@ -49,7 +49,7 @@ class _Edge:
 
 
 class ApplicationShares:
-    """The coordinator's side of `contracts.link.application_shares`."""
+    """The coordinator's side of `sluicemq.contracts.link.application_shares`."""
 
     def __init__(self, context: CoordinatorContext, groups: ShareGroups) -> None:
         self._context = context

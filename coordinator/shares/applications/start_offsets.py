@@ -9,19 +9,19 @@ import logging
 import shlex
 import time
 
-from contracts.application_shares import consumer_group, share_target
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.application_shares import ShareRejection, parse_group
-from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer
-from kafkaio.groups.members import committed_offsets
-from kafkaio.groups.positions import Positions
-from kafkaio.offsets import Offsets
-from kafkaio.transactions import fencing_producer, transaction
+from sluicemq.contracts.application_shares import consumer_group, share_target
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.application_shares import ShareRejection, parse_group
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import ShareFilter
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import Backoff, round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import Backoff, round_trip
+from sluicemq.kafka_io import Consumer, Kafka, KafkaException, TopicPartition
+from sluicemq.kafka_io.clients import new_consumer
+from sluicemq.kafka_io.groups.members import committed_offsets
+from sluicemq.kafka_io.groups.positions import Positions
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.transactions import fencing_producer, transaction
 
 log = logging.getLogger(__name__)
 

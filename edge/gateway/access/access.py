@@ -4,8 +4,6 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from contracts.link.port import Link
-from contracts.state_record import Authentication
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Accept, Authenticator, Entry
 from edge.gateway.access.chains import Chains, described
@@ -13,16 +11,18 @@ from edge.gateway.access.identity_watcher import IdentityWatcher, Sources
 from edge.gateway.access.rejected_clients import RejectedClients
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import AuthReceived, ConnectReceived
-from identity.blocked import BlockedClients
-from identity.chain import Chain
-from identity.database import Database, open_database
-from identity.engine import is_new, location
-from identity.settings import load_settings
-from identity.stored_credentials import StoredCredentials
-from identity.stored_providers import StoredProviders
-from identity.unauthorized import UnauthorizedClients
-from telemetry.counters import Counters
-from telemetry.health import Check
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.state_record import Authentication
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.chain import Chain
+from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.engine import is_new, location
+from sluicemq.identity.settings import load_settings
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.stored_providers import StoredProviders
+from sluicemq.identity.unauthorized import UnauthorizedClients
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.health import Check
 
 _NO_PROVIDERS = Authentication()
 

@@ -11,7 +11,7 @@ from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.rules import UNRESTRICTED
+from sluicemq.identity.rules import UNRESTRICTED
 
 _LONGEST_WAIT = 3_600.0  # seconds between checks of the wall clock, which may be adjusted
 

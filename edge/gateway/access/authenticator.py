@@ -11,8 +11,6 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from functools import partial
 
-from contracts.login import OF_ANOTHER_LOGIN, Login
-from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.enhanced_authentication import EnhancedAuthentication
 from edge.gateway.access.identities import Identity, identity_of, reason_of
@@ -23,16 +21,18 @@ from edge.mqtt.events import ConnectReceived
 from edge.mqtt.packets import Connect
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.answers import ClientType, Failure, Success
-from identity.attempt import ConnectAttempt
-from identity.block_list import BlockList
-from identity.chain import OPEN, Chain
-from identity.conversation import Proven
-from identity.errors import InvalidError
-from identity.mount_points import NO_TENANT_NAMED
-from identity.waiting import OUTSIDE_WAITS
+from sluicemq.contracts.login import OF_ANOTHER_LOGIN, Login
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.mount_points import MountPoint
-from telemetry.counters import Counters
+from sluicemq.identity.answers import ClientType, Failure, Success
+from sluicemq.identity.attempt import ConnectAttempt
+from sluicemq.identity.block_list import BlockList
+from sluicemq.identity.chain import OPEN, Chain
+from sluicemq.identity.conversation import Proven
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.mount_points import NO_TENANT_NAMED
+from sluicemq.identity.waiting import OUTSIDE_WAITS
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -4,17 +4,17 @@ import logging
 from dataclasses import dataclass
 from typing import Protocol
 
-from contracts.state_record import Authentication
-from identity.chain import Chain
-from identity.errors import InvalidError
-from identity.provider_choices import ProviderChoices
-from identity.settings import AuthenticationSettings, CredentialsLookup, load_settings
+from sluicemq.contracts.state_record import Authentication
+from sluicemq.identity.chain import Chain
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.provider_choices import ProviderChoices
+from sluicemq.identity.settings import AuthenticationSettings, CredentialsLookup, load_settings
 
 log = logging.getLogger(__name__)
 
 
 class Choices(Protocol):
-    """Implemented by `identity.stored_providers.StoredProviders`."""
+    """Implemented by `sluicemq.identity.stored_providers.StoredProviders`."""
 
     def choices(self) -> ProviderChoices:
         """The stored provider settings."""

@@ -3,10 +3,10 @@
 import asyncio
 from itertools import islice
 
-from configuration.rates import parse_windows
 from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.keyed_rates import KeyedRates
+from sluicemq.configuration.rates import parse_windows
 
 
 class CredentialLimits:

@@ -5,9 +5,9 @@ session's earlier login.
 """
 
 from edge.gateway.connections.connection import Connection
-from identity.rules import Permissions, plain_filter
 from sluicemq.formats.system_topics import is_about_clients
 from sluicemq.formats.topics import matches
+from sluicemq.identity.rules import Permissions, plain_filter
 
 
 def may_receive(connection: Connection, permissions: Permissions, own_topic: str) -> bool:

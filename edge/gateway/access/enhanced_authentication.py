@@ -8,11 +8,11 @@ from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import AuthReceived
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.answers import Failure
-from identity.attempt import ConnectAttempt
-from identity.chain import Chain
-from identity.conversation import Challenge, Conversation, Proven
-from identity.waiting import outside_wait
+from sluicemq.identity.answers import Failure
+from sluicemq.identity.attempt import ConnectAttempt
+from sluicemq.identity.chain import Chain
+from sluicemq.identity.conversation import Challenge, Conversation, Proven
+from sluicemq.identity.waiting import outside_wait
 
 
 class EnhancedAuthentication:

@@ -4,9 +4,9 @@ import ipaddress
 import logging
 from collections.abc import Callable, Mapping
 
-from configuration.sections.listeners import ClientAuth
-from contracts.state_record import Authentication
 from edge.gateway.listeners.settings import ListenerSettings
+from sluicemq.configuration.sections.listeners import ClientAuth
+from sluicemq.contracts.state_record import Authentication
 
 log = logging.getLogger(__name__)
 

@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass, field
 
-from contracts.wall_clock import epoch_ms
 from edge.mqtt.reason_codes import ReasonCode
-from identity.answers import Failure, Rules, Success
-from identity.attempt import ConnectAttempt
-from identity.block_list import Block, BlockList
-from identity.limits import NO_LIMITS, Limits
-from identity.rules import Permissions
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.identity.answers import Failure, Rules, Success
+from sluicemq.identity.attempt import ConnectAttempt
+from sluicemq.identity.block_list import Block, BlockList
+from sluicemq.identity.limits import NO_LIMITS, Limits
+from sluicemq.identity.rules import Permissions
 
 
 @dataclass(slots=True)

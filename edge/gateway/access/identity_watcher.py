@@ -18,11 +18,11 @@ from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.gateway.threads import to_daemon_thread
 from edge.mqtt.reason_codes import ReasonCode
-from identity.block_list import Block, BlockList
-from identity.credentials import Credentials
-from identity.database import Group
-from identity.errors import IdentityError
-from identity.mount_points import MountPoints
+from sluicemq.identity.block_list import Block, BlockList
+from sluicemq.identity.credentials import Credentials
+from sluicemq.identity.database import Group
+from sluicemq.identity.errors import IdentityError
+from sluicemq.identity.mount_points import MountPoints
 
 log = logging.getLogger(__name__)
 
@@ -31,7 +31,7 @@ PERIOD = 1.0
 
 
 class Revisions(Protocol):
-    """Implemented by `identity.database.Database`."""
+    """Implemented by `sluicemq.identity.database.Database`."""
 
     def revisions(self) -> dict[Group, int]:
         """The revision of each group."""
@@ -39,7 +39,7 @@ class Revisions(Protocol):
 
 
 class CredentialsById(Protocol):
-    """Implemented by `identity.stored_credentials.StoredCredentials`."""
+    """Implemented by `sluicemq.identity.stored_credentials.StoredCredentials`."""
 
     def by_ids(self, ids: Iterable[int]) -> dict[int, Credentials]:
         """The credentials with these ids that still exist."""
@@ -51,7 +51,7 @@ class CredentialsById(Protocol):
 
 
 class Blocks(Protocol):
-    """Implemented by `identity.blocked.BlockedClients`."""
+    """Implemented by `sluicemq.identity.blocked.BlockedClients`."""
 
     def list(self) -> list[Block]:
         """All blocks."""

@@ -8,10 +8,10 @@ An edge that is cut off goes by the database and its own clients; until it is ba
 from collections.abc import Callable
 from functools import partial
 
-from contracts.link.messages import CoordinatorChanged
-from contracts.link.port import Link
-from contracts.link.tenants import FindTwin, TenantsChanged, TwinFound, WatchTenants
-from identity.mount_points import MountPoints, twin_refusal
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.tenants import FindTwin, TenantsChanged, TwinFound, WatchTenants
+from sluicemq.identity.mount_points import MountPoints, twin_refusal
 
 
 class KnownTenants:

@@ -8,10 +8,10 @@ import logging
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
-from contracts.wall_clock import epoch_ms
 from edge.gateway.threads import to_daemon_thread
-from identity.errors import IdentityError
-from identity.unauthorized import Unauthorized
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.identity.errors import IdentityError
+from sluicemq.identity.unauthorized import Unauthorized
 
 log = logging.getLogger(__name__)
 
@@ -23,7 +23,7 @@ class RejectedClients:
     """Batches rejections by client id."""
 
     def __init__(self, record: Callable[[Iterable[Unauthorized]], None]) -> None:
-        """`record`: `identity.unauthorized.UnauthorizedClients.record`; it blocks."""
+        """`record`: `sluicemq.identity.unauthorized.UnauthorizedClients.record`; it blocks."""
         self._record = record
         self._lines: dict[str, Unauthorized] = {}
         self._timer: asyncio.TimerHandle | None = None

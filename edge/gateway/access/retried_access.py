@@ -9,18 +9,18 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from contracts.link.port import Link
-from contracts.state_record import Authentication
 from edge.gateway.access.access import Access, load_providers
 from edge.gateway.access.authenticator import Accept
 from edge.gateway.connections.connection import Connection
 from edge.gateway.threads import to_daemon_thread
 from edge.mqtt.events import AuthReceived, ConnectReceived
 from edge.mqtt.reason_codes import ReasonCode
-from identity.errors import DatabaseUnavailableError, IdentityError
-from telemetry.background import watched
-from telemetry.counters import Counters
-from telemetry.health import Check, Failure
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.state_record import Authentication
+from sluicemq.identity.errors import DatabaseUnavailableError, IdentityError
+from sluicemq.telemetry.background import watched
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.health import Check, Failure
 
 log = logging.getLogger(__name__)
 

@@ -10,14 +10,14 @@ from collections.abc import Callable
 from copy import deepcopy
 from typing import Protocol
 
-from contracts.state_record import AdmissionState
 from edge.gateway.admission.connect_queue import ConnectQueue
 from edge.gateway.admission.limit import ConnectLimit
 from edge.gateway.admission.waiting_list import BRIEF_SECONDS, WaitingList
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.rate import Rate
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.counters import Counters
+from sluicemq.contracts.state_record import AdmissionState
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.telemetry.counters import Counters
 
 LONGEST_WAIT = 30.0
 """Seconds after which a waiting client is closed, so that it tries again, possibly at another node."""

@@ -11,7 +11,7 @@ The limit counts ordinary connects, which bring a SUBSCRIBE and a publish. While
 
 from statistics import median
 
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.kafka_config.timeouts import RoundTrip
 
 INITIAL = 32
 """The limit after a quiet time. So many password checks take under a second."""

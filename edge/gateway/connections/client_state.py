@@ -6,10 +6,10 @@ from collections import deque
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any, Protocol
 
-from contracts.login import NO_LOGIN
-from contracts.will_record import Will
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
+from sluicemq.contracts.login import NO_LOGIN
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.mount_points import MountPoint, split_client_id
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from edge.gateway.matching.last_sent import LastSent
     from edge.gateway.matching.move import Move
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
-    from identity.rules import Permissions
+    from sluicemq.identity.rules import Permissions
 
 
 class SessionFeed(Protocol):

@@ -290,7 +290,7 @@ class Connection(ClientState, asyncio.Protocol):
         self.core.mount_at(mount)
 
     def waits_outside(self, change: int) -> None:
-        """See `identity.waiting`."""
+        """See `sluicemq.identity.waiting`."""
         self.outside_waits += change
         self.changed()
 

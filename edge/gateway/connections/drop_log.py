@@ -5,7 +5,7 @@ import math
 import time
 
 from edge.mqtt.events import DeliveryOutcome
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

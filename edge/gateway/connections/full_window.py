@@ -11,7 +11,7 @@ import logging
 from typing import Protocol
 
 from edge.mqtt.ordered_server import OrderedServerConnection
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -7,8 +7,8 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from contracts.routed_record import Route, partition_at_source
 from edge.mqtt.limits import ServerLimits
+from sluicemq.contracts.routed_record import Route, partition_at_source
 
 Send = Callable[[], object]
 

@@ -4,7 +4,7 @@ import asyncio
 from typing import Protocol
 
 from edge.gateway.connections.departures import Departures
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 
 class _Flushable(Protocol):

@@ -1,10 +1,10 @@
 """Converts a Kafka record to a message for the MQTT core."""
 
-from contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
-from contracts.wall_clock import epoch_ms
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.properties import NO_PROPERTIES as _NO_PACKET_PROPERTIES
 from edge.mqtt.properties import Properties
+from sluicemq.contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 
 
 def outgoing_message(record: PublishRecord, now: float, tag: object = None) -> OutgoingMessage:

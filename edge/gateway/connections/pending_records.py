@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Callable
 
-from contracts.link.port import Done, Result
+from sluicemq.contracts.link.port import Done, Result
 
 
 class PendingRecords:

@@ -3,10 +3,16 @@
 from collections import deque
 from functools import partial
 
-from contracts import session_event
-from contracts.link.port import Done, Link, Log, call_each
-from contracts.session_event import CommandGiven, ExchangeReleased, ExchangesChanged, QueuedLate, SessionEvent
-from kafkaio.batching import Batcher
+from sluicemq.contracts import session_event
+from sluicemq.contracts.link.port import Done, Link, Log, call_each
+from sluicemq.contracts.session_event import (
+    CommandGiven,
+    ExchangeReleased,
+    ExchangesChanged,
+    QueuedLate,
+    SessionEvent,
+)
+from sluicemq.kafka_io.batching import Batcher
 
 _RELEASE_PAUSES = 6  # only a PUBCOMP waits: the message is already on its way
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from itertools import count
 
-from contracts.presence_record import ABANDONED
-from contracts.session_event import DEVICE, NEVER, Subscription
+from sluicemq.contracts.presence_record import ABANDONED
+from sluicemq.contracts.session_event import DEVICE, NEVER, Subscription
 
 # A random id per connection would cost more than the rest of the handle.
 _PREFIX = uuid.uuid4().hex
@@ -68,7 +68,7 @@ class SessionHandle:
     warning: str = ""
     """Shown to administrators with the session."""
     is_integration: bool = False
-    """Whether its CONNECT says so (contracts.integration_session)."""
+    """Whether its CONNECT says so (sluicemq.contracts.integration_session)."""
     id: str = field(default_factory=new_connection_id)
     """The connection id, unique in the cluster."""
     phase: Phase = Phase.HELD

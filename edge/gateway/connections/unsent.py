@@ -12,7 +12,7 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.primitives import PacketCursor
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 WRITE_BYTES = 32 << 10
 """Most transports copy what they are given, so they get so much at a time, and none while they hold more (I24)."""

@@ -12,7 +12,7 @@ from edge.gateway.connections.connection import Connection
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -2,11 +2,11 @@
 
 import asyncio
 
-from contracts import publish_record
-from contracts.persisted_record import Message
-from contracts.publish_record import PublishRecord
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.mqtt.message import OutgoingMessage
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.publish_record import PublishRecord
 
 
 def decode(message: Message, now: float) -> tuple[PublishRecord, OutgoingMessage]:

@@ -12,12 +12,6 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from operator import attrgetter
 
-from contracts import probe_record, publish_record, routed_record
-from contracts.application_shares import is_of_application_share
-from contracts.probe_record import ProbeAnswer
-from contracts.publish_record import PublishRecord
-from contracts.routed_record import Route
-from contracts.shared_record import RESERVED, STABLE_SOURCES, RecordHeaders, decode_member, is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import DropLog, count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
@@ -33,10 +27,16 @@ from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.reason_codes import ReasonCode
-from kafkaio import Message
-from kafkaio.records import record_headers
+from sluicemq.contracts import probe_record, publish_record, routed_record
+from sluicemq.contracts.application_shares import is_of_application_share
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.routed_record import Route
+from sluicemq.contracts.shared_record import RESERVED, STABLE_SOURCES, RecordHeaders, decode_member, is_group
 from sluicemq.formats.errors import RecordError
-from telemetry.counters import Counters
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

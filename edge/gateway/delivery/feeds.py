@@ -8,7 +8,6 @@ import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from contracts.persisted_record import Message
 from edge.gateway.connections.client_state import SessionFeed
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
@@ -17,7 +16,8 @@ from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.matching.local import LocalSubscriptions
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.kafka_config.timeouts import round_trip
 
 
 class Feeds[FeedT: SessionFeed]:

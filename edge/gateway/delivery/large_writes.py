@@ -11,11 +11,11 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from contracts.persisted_record import Message
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.unsent import WRITE_BYTES
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.counters import Counters
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -3,10 +3,6 @@
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from contracts.link.port import Link
-from contracts.link.publishing import RecoverExchanges
-from contracts.session_event import APPLICATION, Granted, InboundExchange
-from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications.applications import Applications
 from edge.gateway.delivery.applications.feed import Start
@@ -17,6 +13,10 @@ from edge.gateway.subscriptions.writer import PendingWrites
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.publishing import RecoverExchanges
+from sluicemq.contracts.session_event import APPLICATION, Granted, InboundExchange
+from sluicemq.contracts.shared_record import is_group
 
 
 class PersistentSessions:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 
-from contracts.probe_record import ProbeAnswer
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
@@ -21,6 +20,7 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracing import Tracing
+from sluicemq.contracts.probe_record import ProbeAnswer
 
 
 class DeliveryPipeline:

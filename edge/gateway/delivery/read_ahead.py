@@ -3,13 +3,13 @@
 from collections import deque
 from collections.abc import Callable
 
-from contracts.persisted_record import MESSAGE_BYTES, Message
-from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
 from edge.gateway.delivery.decoding import Decoder
 from edge.gateway.delivery.large_writes import Claim, LargeWrites, claim_for
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
-from telemetry.counters import Counters
+from sluicemq.contracts.persisted_record import MESSAGE_BYTES, Message
+from sluicemq.contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
+from sluicemq.telemetry.counters import Counters
 
 _SMALL_WINDOW = 64  # messages
 

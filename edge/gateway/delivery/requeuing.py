@@ -10,11 +10,11 @@ from collections.abc import Callable, Container, Sequence
 from functools import partial
 from operator import attrgetter
 
-from contracts.link.port import FENCED, Result
-from contracts.persisted_record import Message
-from contracts.session_event import MOST_DECLINED, SharesDeclined
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
+from sluicemq.contracts.link.port import FENCED, Result
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.session_event import MOST_DECLINED, SharesDeclined
 from sluicemq.formats import headers
 
 _QOS_1 = (headers.QOS, b"1")

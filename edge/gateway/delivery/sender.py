@@ -8,10 +8,6 @@ from functools import partial
 
 from msgspec import structs
 
-from contracts.integration_session import POSITION_PROPERTY, position
-from contracts.persisted_record import MESSAGE_BYTES, Message, packet_id
-from contracts.routed_record import Route
-from contracts.session_event import by_offset
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.unsent import WRITE_BYTES
@@ -26,9 +22,13 @@ from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.protocol import MAXIMUM_PACKET_ID
+from sluicemq.contracts.integration_session import POSITION_PROPERTY, position
+from sluicemq.contracts.persisted_record import MESSAGE_BYTES, Message, packet_id
+from sluicemq.contracts.routed_record import Route
+from sluicemq.contracts.session_event import by_offset
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import QOS
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass
 
-from contracts.link.port import Link, Log
-from contracts.shared_record import RecordHeaders, without_member
 from edge.gateway.connections.connection import Connection
-from telemetry.counters import Counters
+from sluicemq.contracts.link.port import Link, Log
+from sluicemq.contracts.shared_record import RecordHeaders, without_member
+from sluicemq.telemetry.counters import Counters
 
 
 @dataclass(slots=True)

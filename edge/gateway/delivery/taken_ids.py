@@ -15,7 +15,7 @@ import logging
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.inflight import Delivery
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -3,9 +3,9 @@
 import ipaddress
 from collections.abc import Sequence
 
-from configuration.rates import Window
 from edge.gateway.limits.keyed_rates import KeyedRates
-from identity.addresses import parse_address
+from sluicemq.configuration.rates import Window
+from sluicemq.identity.addresses import parse_address
 
 _NETWORK = 64  # bits of an IPv6 address that identify a subscriber; a host can choose the rest
 

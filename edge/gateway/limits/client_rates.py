@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from configuration.rates import Window
-from contracts.session_event import DEVICE
 from edge.gateway.limits.keyed_rates import KeyedRates
 from edge.gateway.limits.outflow import Outflow
 from edge.gateway.limits.rate import Rate
 from edge.gateway.limits.settings import LimitSettings
+from sluicemq.configuration.rates import Window
+from sluicemq.contracts.session_event import DEVICE
 
 if TYPE_CHECKING:
     from edge.gateway.connections.connection import Connection

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from weakref import WeakValueDictionary
 
-from configuration.rates import Window
 from edge.gateway.limits.rate import Rate
+from sluicemq.configuration.rates import Window
 
 
 class KeyedRates:

@@ -5,8 +5,8 @@ Each window stores only the time at which its bucket is full again (the generic 
 
 from collections.abc import Iterable
 
-from configuration.rates import Window
 from edge.gateway.connections.rate_limits import RateLimit
+from sluicemq.configuration.rates import Window
 
 _GRAIN = 1e-6  # seconds of tolerance for rounding errors
 

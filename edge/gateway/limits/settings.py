@@ -4,12 +4,12 @@ from dataclasses import dataclass
 
 from pydantic import field_validator
 
-from configuration.rates import Window, parse_windows
-from configuration.sections.limits import LimitSection
-from contracts.session_event import NEVER
 from edge.gateway.limits.address_rates import AddressRates
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.configuration.rates import Window, parse_windows
+from sluicemq.configuration.sections.limits import LimitSection
+from sluicemq.contracts.session_event import NEVER
 
 
 @dataclass(frozen=True)

@@ -2,11 +2,11 @@
 
 import logging
 
-from configuration.rates import parse_windows
-from contracts.link.messages import CoordinatorChanged
-from contracts.link.port import Link
-from contracts.link.tenants import RepeatTenantRate, TenantRateSet
 from edge.gateway.limits.rate import Rate
+from sluicemq.configuration.rates import parse_windows
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.tenants import RepeatTenantRate, TenantRateSet
 
 log = logging.getLogger(__name__)
 

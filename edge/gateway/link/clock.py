@@ -1,17 +1,17 @@
 """The cluster's time at a remote edge, whose own wall clock may be wrong.
 
-It corrects `contracts.wall_clock`, and dates the uplink's records and the CONNECTs that arrive late (I7).
+It corrects `sluicemq.contracts.wall_clock`, and dates the uplink's records and the CONNECTs that arrive late (I7).
 """
 
 import asyncio
 import logging
 import time
 
-from contracts import wall_clock
-from contracts.link.leases import ClusterInfo, DescribeCluster
-from contracts.link.port import Link
 from edge.gateway.link.replies import ask
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts import wall_clock
+from sluicemq.contracts.link.leases import ClusterInfo, DescribeCluster
+from sluicemq.contracts.link.port import Link
+from sluicemq.kafka_config.timeouts import RoundTrip
 
 log = logging.getLogger(__name__)
 

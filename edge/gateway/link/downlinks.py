@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.batches import Batch
-from kafkaio.offsets import Offsets
-from kafkaio.shared_reader import SharedReader
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import START_SECONDS
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import START_SECONDS
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.shared_reader import SharedReader
 
 # Answers have no large headers, so the limit on bytes bounds their queue.
 _ANSWER_SETTINGS = {"queued.min.messages": 10_000}

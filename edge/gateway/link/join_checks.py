@@ -1,14 +1,14 @@
 """What a remote edge checks before and after it joins the cluster."""
 
-from configuration.cluster_settings import client_type_settings
-from contracts.link.leases import CheckSettings, ClusterInfo
-from contracts.link.port import Link
 from edge.gateway.errors import DuplicateNodeError, GatewayError
 from edge.gateway.link.downlinks import Downlinks, open_downlinks
 from edge.gateway.link.replies import ask
 from edge.gateway.link.tuning import consumer_settings
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.preflight import check_access
+from sluicemq.configuration.cluster_settings import client_type_settings
+from sluicemq.contracts.link.leases import CheckSettings, ClusterInfo
+from sluicemq.contracts.link.port import Link
+from sluicemq.kafka_io.preflight import check_access
 
 
 def edge_downlinks(config: GatewayConfig) -> tuple[Downlinks, Downlinks]:

@@ -4,11 +4,11 @@ import asyncio
 import logging
 import time
 
-from contracts.link.leases import ClusterInfo, Heartbeat, Join, LeaseRenewed, Leave
 from edge.gateway.link.clock import QUERY_ROUND_TRIPS, ClusterClock
 from edge.gateway.link.remote import RemoteLink
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.health import Failure
+from sluicemq.contracts.link.leases import ClusterInfo, Heartbeat, Join, LeaseRenewed, Leave
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.telemetry.health import Failure
 
 log = logging.getLogger(__name__)
 
@@ -56,7 +56,7 @@ class Lease:
         self._link.send(Leave())
 
     def failure(self) -> Failure | None:
-        """Why the link does not work, if it does not; a `telemetry.health.Check`."""
+        """Why the link does not work, if it does not; a `sluicemq.telemetry.health.Check`."""
         asked_at = self._asked_at
         if asked_at is None or time.monotonic() - asked_at < self._kafka.limit(_OVERDUE, QUERY_ROUND_TRIPS):
             return None

@@ -10,8 +10,8 @@ A coordinator answers a query only while the lease lasts. So after a long silenc
 import time
 from functools import partial
 
-from contracts.link.leases import ClusterInfo, DescribeCluster, LeaseExpired
-from contracts.link.port import FENCED, Done, Link, Result
+from sluicemq.contracts.link.leases import ClusterInfo, DescribeCluster, LeaseExpired
+from sluicemq.contracts.link.port import FENCED, Done, Link, Result
 
 
 class LeaseDoubt:

@@ -6,18 +6,18 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, get_args, override
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link import messages
-from contracts.link.envelope import Envelope, read_envelope
-from contracts.link.leases import Committed, LeaseExpired, Serving
-from contracts.link.messages import CoordinatorChanged, Event, Query, Request
-from contracts.link.port import Done, InboundMessage, Link, Log
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.link.lease_doubt import LeaseDoubt
 from edge.gateway.link.uplink import UplinkWriter
-from kafkaio import Message
-from kafkaio.appender import Appender
-from kafkaio.records import record_headers
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.envelope import Envelope, read_envelope
+from sluicemq.contracts.link.leases import Committed, LeaseExpired, Serving
+from sluicemq.contracts.link.messages import CoordinatorChanged, Event, Query, Request
+from sluicemq.contracts.link.port import Done, InboundMessage, Link, Log
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.records import record_headers
 
 logger = logging.getLogger(__name__)
 
@@ -27,7 +27,7 @@ class Superseded(Event, frozen=True):
 
 
 class RemoteLink(Link):
-    """Implements `contracts.link.port.Link`."""
+    """Implements `sluicemq.contracts.link.port.Link`."""
 
     is_remote = True
     allows_format_2 = False

@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Callable
 
-from contracts.link.messages import Event, Query
-from contracts.link.port import Link
+from sluicemq.contracts.link.messages import Event, Query
+from sluicemq.contracts.link.port import Link
 
 
 def reply[T](start: Callable[[Callable[[T], None]], None]) -> asyncio.Future[T]:

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from typing import Any
 
 from edge.gateway.link.clock import ClusterClock
-from kafkaio import KafkaConnection
-from kafkaio.appender import Appender
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.appender import Appender
 
 
 def uplink_appender(

@@ -6,16 +6,16 @@ from functools import partial
 from itertools import count
 from typing import NamedTuple
 
-from contracts.link import messages
-from contracts.link.envelope import PUBLISH, Envelope
-from contracts.link.leases import Committed
-from contracts.link.messages import Request
-from contracts.link.port import BEST_EFFORT, Done, InboundMessage, Log, Result
 from edge.gateway.link.lease_doubt import LeaseDoubt
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Appender
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.envelope import PUBLISH, Envelope
+from sluicemq.contracts.link.leases import Committed
+from sluicemq.contracts.link.messages import Request
+from sluicemq.contracts.link.port import BEST_EFFORT, Done, InboundMessage, Log, Result
 from sluicemq.formats.topics import DELAYED_PREFIX
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.appender import Appender
 
 logger = logging.getLogger(__name__)
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Sequence
 
-from identity.addresses import Network, parse_address
+from sluicemq.identity.addresses import Network, parse_address
 
 Networks = tuple[Network, ...]
 

@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 
 from pydantic import SecretStr
 
-from configuration.sections.listeners import ClientAuth
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.validity import Validity
+from sluicemq.configuration.sections.listeners import ClientAuth
 
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate

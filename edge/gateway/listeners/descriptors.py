@@ -9,7 +9,7 @@ from operator import attrgetter
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.listeners.guarded_port import GuardedPort
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ from typing import override
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from telemetry.node.counted import PREFIX
+from sluicemq.telemetry.node.counted import PREFIX
 
 
 class ExpiryCollector(Collector):

@@ -18,7 +18,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.listeners.accepted_socket import AcceptedSocket, Guards
 from edge.gateway.listeners.addresses import forwarded_origin, is_in
 from edge.gateway.listeners.websocket import WebSocket
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

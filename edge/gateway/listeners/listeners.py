@@ -15,7 +15,7 @@ from edge.gateway.listeners.guarded_port import GuardedPort, Shell
 from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
 from edge.gateway.listeners.websocket import WebSocket
 from edge.mqtt.limits import ServerLimits
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 _BACKLOG = 4096  # pending connections; a failed node's clients all arrive at once
 _DEFAULT_LIMITS = ServerLimits()

@@ -6,11 +6,11 @@ from urllib.parse import urlsplit
 
 from pydantic import field_validator, model_validator
 
-from configuration.sections.listeners import ListenerSection, TlsSection
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.addresses import Networks
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
 from edge.gateway.listeners.origins import ANY_ORIGIN
+from sluicemq.configuration.sections.listeners import ListenerSection, TlsSection
 
 _LISTENERS = ("tcp", "tls", "ws", "wss")
 WEBSOCKET_PATH = "/mqtt"

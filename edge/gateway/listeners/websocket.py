@@ -21,7 +21,7 @@ from websockets.typing import Subprotocol
 from edge.gateway.connections.connection import Connection
 from edge.gateway.listeners.origins import is_foreign
 from edge.mqtt.states import State as MqttState
-from telemetry.log_throttle import LogThrottle
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 _refusals_log = LogThrottle(10.0)

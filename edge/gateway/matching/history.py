@@ -1,7 +1,7 @@
 """Decides which version of a persistent client's subscriptions applies to a message (ADR 18). No I/O.
 
 A QoS 1 or 2 message comes by the downlink if it is delivered at QoS 0, and otherwise by the session's log. The router
-chose before a change that the client has made since, so both paths ask `contracts.subscription_versions` which
+chose before a change that the client has made since, so both paths ask `sluicemq.contracts.subscription_versions` which
 subscriptions it may have had. If those allow either path, the first to bring the message delivers it.
 """
 
@@ -14,15 +14,15 @@ from operator import attrgetter
 
 from pyroaring import BitMap64
 
-from contracts.publish_record import routes_version
-from contracts.routed_record import Route
-from contracts.session_event import StoredChange, StoredHistory
-from contracts.session_subscriptions import estimated_bytes
-from contracts.shared_record import RecordHeaders
-from contracts.subscription_versions import MessageOrigin, has_qos_0, possible_versions
-from contracts.wall_clock import epoch_ms
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
+from sluicemq.contracts.publish_record import routes_version
+from sluicemq.contracts.routed_record import Route
+from sluicemq.contracts.session_event import StoredChange, StoredHistory
+from sluicemq.contracts.session_subscriptions import estimated_bytes
+from sluicemq.contracts.shared_record import RecordHeaders
+from sluicemq.contracts.subscription_versions import MessageOrigin, has_qos_0, possible_versions
+from sluicemq.contracts.wall_clock import epoch_ms
 
 _SPARE = 1_000  # versions that are kept beyond two for each held filter (I10)
 _STORED_BYTES, _STORED_POSITIONS = 64 << 10, 1_000  # they must fit in the session's record

@@ -17,12 +17,12 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
 
-from contracts.persisted_record import Message
-from contracts.retained_record import CopyOf, decode_copy, is_later
-from contracts.session_event import SentValue
-from contracts.wall_clock import epoch_ms
 from edge.gateway.matching.history import IN_TRANSIT_MS
 from edge.gateway.matching.local import Subscription
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.retained_record import CopyOf, decode_copy, is_later
+from sluicemq.contracts.session_event import SentValue
+from sluicemq.contracts.wall_clock import epoch_ms
 
 _REMEMBERED = 1_000  # topics with a recent RETAIN; a copy that races with one arrives within this many
 _STORED_BYTES = 32 << 10  # they must fit in the session's record

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from types import MappingProxyType
 
-from contracts import session_event
-from contracts.routed_record import includes
-from contracts.shared_record import is_group
+from sluicemq.contracts import session_event
+from sluicemq.contracts.routed_record import includes
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _NOBODY: Mapping[object, Subscription]

@@ -8,8 +8,8 @@ lost while a client is away. So the session gets nothing from the downlink that 
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 
-from contracts.routed_record import includes
 from edge.gateway.matching.local import Subscription
+from sluicemq.contracts.routed_record import includes
 
 
 @dataclass(slots=True)

@@ -7,8 +7,8 @@ the first serves every client that holds several.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from contracts.routed_record import Route
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
+from sluicemq.contracts.routed_record import Route
 
 _SERVED = ()
 _MERGED = [[Subscription(qos, retain_as_published=flag) for flag in (False, True)] for qos in range(3)]

@@ -2,15 +2,15 @@
 
 import asyncio
 
-from contracts import command_answer
-from contracts.client_activity import ActivityWanted, ClientActivity, Traffic, Unacknowledged
-from contracts.command_answer import DONE, CommandAnswer
-from contracts.link.port import Log
-from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.context import EdgeContext
 from edge.mqtt.message import SHOWN_TOPIC_CHARACTERS
+from sluicemq.contracts import command_answer
+from sluicemq.contracts.client_activity import ActivityWanted, ClientActivity, Traffic, Unacknowledged
+from sluicemq.contracts.command_answer import DONE, CommandAnswer
+from sluicemq.contracts.link.port import Log
+from sluicemq.contracts.wall_clock import epoch_ms
 
 
 def report_activity(context: EdgeContext, registry: ConnectionRegistry, wanted: ActivityWanted) -> None:

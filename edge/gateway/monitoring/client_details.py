@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Any
 
-from contracts import json_text
 from edge.mqtt.reason_codes import ReasonCode, code_name
+from sluicemq.contracts import json_text
 from sluicemq.formats.system_topics import BROKERS
 
 _ENCODED = str.maketrans({"%": "%25", "/": "%2F", "+": "%2B", "#": "%23"})

@@ -3,16 +3,16 @@
 import logging
 from collections import deque
 
-from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
 from edge.gateway.monitoring.client_details import ClientDetails, reason_name
 from edge.mqtt.events import ConnectionEnded
 from edge.mqtt.states import State
-from kafkaio.batching import Batcher
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import validate_topic
-from telemetry.node.system_topics import SystemPublisher
+from sluicemq.kafka_io.batching import Batcher
+from sluicemq.telemetry.node.system_topics import SystemPublisher
 
 log = logging.getLogger(__name__)
 

@@ -4,15 +4,15 @@ import math
 import time
 from collections.abc import Callable
 
-from contracts.link.leases import LeaseRenewed
-from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
-from contracts.link.port import Link
-from contracts.link.publishing import AwaitRouter, RouterAnswered
 from edge.gateway.link.clock import QUERY_ROUND_TRIPS
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.announcements import announce
-from telemetry.health import Failure
-from telemetry.node.event_loop import Periodic
+from sluicemq.contracts.link.leases import LeaseRenewed
+from sluicemq.contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.publishing import AwaitRouter, RouterAnswered
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.telemetry.announcements import announce
+from sluicemq.telemetry.health import Failure
+from sluicemq.telemetry.node.event_loop import Periodic
 
 INTERVAL = 10.0  # seconds; a query and its answer take about 600 bytes with Kafka's framing
 _FRESH_SECONDS = 1.5 * INTERVAL  # a lease is renewed at least once in each interval

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Sized
 from typing import TYPE_CHECKING
 
-from configuration.cluster_settings import reported_settings
-from contracts.state_record import COMBINED, EDGE, Authentication
 from edge.gateway.access.exposure import Exposure
 from edge.gateway.context import EdgeContext
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.monitoring.remote_status import RemoteStatus
 from edge.gateway.publish.pipeline import PublishPipeline
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.health import degraded
-from telemetry.node.indicators import Indicators, round_trip_indicators
-from telemetry.node.status_reporter import StatusReporter
+from sluicemq.configuration.cluster_settings import reported_settings
+from sluicemq.contracts.state_record import COMBINED, EDGE, Authentication
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.telemetry.health import degraded
+from sluicemq.telemetry.node.indicators import Indicators, round_trip_indicators
+from sluicemq.telemetry.node.status_reporter import StatusReporter
 
 if TYPE_CHECKING:  # it loads the identity libraries
     from edge.gateway.access.access import Access

@@ -9,7 +9,6 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import cast
 
-from contracts.link.leases import LeaseExpired
 from edge.gateway.context import EdgeContext
 from edge.gateway.gateway import Edge
 from edge.gateway.link.clock import ClusterClock
@@ -24,14 +23,15 @@ from edge.gateway.settings.config import GatewayConfig
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink
 from edge.gateway.threads import to_daemon_thread
-from kafkaio.role_topics import create_edge_topics
-from sluicemq.kafka.errors import KafkaIOError, KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.background import watched
-from telemetry.counters import Counters
-from telemetry.health import Failure
-from telemetry.node.event_loop import Periodic
-from telemetry.node.indicators import Indicators
+from sluicemq.contracts.link.leases import LeaseExpired
+from sluicemq.kafka_config.errors import KafkaIOError, KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io.role_topics import create_edge_topics
+from sluicemq.telemetry.background import watched
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.health import Failure
+from sluicemq.telemetry.node.event_loop import Periodic
+from sluicemq.telemetry.node.indicators import Indicators
 
 log = logging.getLogger(__name__)
 

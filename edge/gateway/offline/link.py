@@ -6,14 +6,14 @@ from functools import partial
 from itertools import count
 from typing import override
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.messages import Event, Query, Request
-from contracts.link.port import BEST_EFFORT, FENCED, Done, InboundMessage, Log
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.link.remote import RemoteLink
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink
-from kafkaio.appender import Appender
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.messages import Event, Query, Request
+from sluicemq.contracts.link.port import BEST_EFFORT, FENCED, Done, InboundMessage, Log
+from sluicemq.kafka_io.appender import Appender
 
 
 class SpoolingLink(RemoteLink):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from contracts.delayed_record import parse_delayed
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.rate import take
 from edge.gateway.publish.ingress import Ingress
@@ -14,14 +13,15 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.contracts.delayed_record import parse_delayed
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.system_topics import is_bridge_state, is_system_topic
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX
-from telemetry.counters import Counters
-from telemetry.disk_reserve import DiskReserve
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.disk_reserve import DiskReserve
 
 if TYPE_CHECKING:
-    from identity.rules import Permissions
+    from sluicemq.identity.rules import Permissions
 
 
 class Admission:

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.pending import PendingPublish
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.kafka_config.timeouts import RoundTrip
 
 _CLIENT_SHARE = 16  # one client may use a 16th of the total budget
 _STALL = 2.0  # seconds without a settled publish: one each for the barrier and the append

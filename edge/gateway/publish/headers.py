@@ -1,8 +1,8 @@
-"""Converts a PUBLISH's properties for the Kafka headers of `contracts.publish_record`."""
+"""Converts a PUBLISH's properties for the Kafka headers of `sluicemq.contracts.publish_record`."""
 
-from contracts.publish_record import MessageProperties
-from contracts.wall_clock import epoch_ms
 from edge.mqtt.properties import Properties
+from sluicemq.contracts.publish_record import MessageProperties
+from sluicemq.contracts.wall_clock import epoch_ms
 
 
 def message_properties(properties: Properties) -> MessageProperties:

@@ -3,10 +3,6 @@
 import logging
 from collections.abc import Callable
 
-from contracts.client_activity import PUBLISH
-from contracts.link.port import FENCED, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
 from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.budgets import Budgets
@@ -17,10 +13,14 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.payload_format import is_as_indicated
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode, code_name
+from sluicemq.contracts.client_activity import PUBLISH
+from sluicemq.contracts.link.port import FENCED, Result
+from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, record_bytes
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.stall_watchdog import StallWatchdog
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 log = logging.getLogger(__name__)
 

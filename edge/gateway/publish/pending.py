@@ -2,14 +2,14 @@
 
 from typing import Protocol, override
 
-from contracts.link.port import InboundMessage, Result
-from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import NO_PROPERTIES, content_bytes
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.stall_watchdog import StallWatchdog
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 _OVERHEAD_BYTES = 512  # approximate memory of a pending publish, without its topic, payload and properties
 

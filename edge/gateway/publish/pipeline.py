@@ -2,18 +2,18 @@
 
 from typing import Protocol
 
-from contracts.link.port import Link, Result
-from contracts.link.publishing import ProbeAnswered, ProbeSent, SendProbe
-from contracts.probe_record import ProbeAnswer
-from contracts.session_event import ExchangeReleased
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.admission import Admission
 from edge.gateway.publish.ingress import Ingress
 from edge.gateway.tracing.tracing import Tracing
-from telemetry.disk_reserve import DiskReserve
-from telemetry.stall_watchdog import StallWatchdog
+from sluicemq.contracts.link.port import Link, Result
+from sluicemq.contracts.link.publishing import ProbeAnswered, ProbeSent, SendProbe
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.contracts.session_event import ExchangeReleased
+from sluicemq.telemetry.disk_reserve import DiskReserve
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 
 class Probes:

@@ -11,11 +11,11 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable
 
-from contracts.link.port import Link
-from contracts.link.publishing import GetPublishEnds, PublishEnds
-from contracts.probe_record import ProbeAnswer
 from edge.gateway.connections.connection import Connection
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.publishing import GetPublishEnds, PublishEnds
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.kafka_config.timeouts import RoundTrip
 
 MAX_UNROUTED = 16 << 20
 """Bytes. A router on one core needs about half a second for them."""

@@ -4,8 +4,6 @@ import asyncio
 import logging
 from collections import deque
 
-from contracts import client_activity, drain_record, session_event
-from contracts.session_event import Granted, LoginChecked, Rejected
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.context import EdgeContext
 from edge.gateway.monitoring.activity import report_activity
@@ -13,8 +11,10 @@ from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.drain import Drain
 from edge.gateway.sessions.provisional.clients import SpoolingClients
-from kafkaio import Message
+from sluicemq.contracts import client_activity, drain_record, session_event
+from sluicemq.contracts.session_event import Granted, LoginChecked, Rejected
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Message
 
 log = logging.getLogger(__name__)
 

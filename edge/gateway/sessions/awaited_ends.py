@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import suppress
 
-from contracts.link.port import Done, Result
+from sluicemq.contracts.link.port import Done, Result
 
 
 class AwaitedEnds:

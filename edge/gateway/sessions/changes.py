@@ -2,10 +2,6 @@
 
 from functools import partial
 
-from contracts import command_answer, session_event
-from contracts.command_answer import DONE, MOVED, CommandAnswer
-from contracts.link.port import Link, Log
-from contracts.session_event import ChangeWanted
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
@@ -14,6 +10,10 @@ from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.states import State
+from sluicemq.contracts import command_answer, session_event
+from sluicemq.contracts.command_answer import DONE, MOVED, CommandAnswer
+from sluicemq.contracts.link.port import Link, Log
+from sluicemq.contracts.session_event import ChangeWanted
 
 
 class Changes:

@@ -11,13 +11,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
-from contracts.integration_session import CLIENT_ID_PREFIX, CONNACK_PROPERTY
-from contracts.link.port import Done
-from contracts.login import OF_ANOTHER_LOGIN, Login
-from contracts.presence_record import NODE_LOST
-from contracts.session_event import ConnectionEnded as Ended
-from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Rejected, StoredHistory
-from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
@@ -35,7 +28,20 @@ from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.integration_session import CLIENT_ID_PREFIX, CONNACK_PROPERTY
+from sluicemq.contracts.link.port import Done
+from sluicemq.contracts.login import OF_ANOTHER_LOGIN, Login
+from sluicemq.contracts.presence_record import NODE_LOST
+from sluicemq.contracts.session_event import ConnectionEnded as Ended
+from sluicemq.contracts.session_event import (
+    ConnectRequested,
+    DisconnectWanted,
+    Granted,
+    Rejected,
+    StoredHistory,
+)
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_config.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

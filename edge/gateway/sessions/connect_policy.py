@@ -3,10 +3,6 @@
 import logging
 import uuid
 
-from contracts.integration_session import CONNECT_PROPERTY
-from contracts.publish_record import connection_headers
-from contracts.session_event import APPLICATION
-from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.context import EdgeContext
@@ -15,6 +11,10 @@ from edge.gateway.publish.rewriting import TOO_LONG, mounted
 from edge.gateway.sessions.wills import is_oversize, stored_will
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.integration_session import CONNECT_PROPERTY
+from sluicemq.contracts.publish_record import connection_headers
+from sluicemq.contracts.session_event import APPLICATION
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX, is_too_long
 from sluicemq.formats.system_topics import is_bridge_state
 

@@ -9,8 +9,8 @@ from contextlib import suppress
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.mqtt.states import State
-from telemetry.background import watched
-from telemetry.health import Failure
+from sluicemq.telemetry.background import watched
+from sluicemq.telemetry.health import Failure
 
 log = logging.getLogger(__name__)
 

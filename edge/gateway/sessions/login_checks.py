@@ -13,15 +13,15 @@ from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple
 
-from contracts.login import OF_ANOTHER_LOGIN
-from contracts.session_event import LoginChecked, LoginCheckRequested
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.connections.session_handle import new_connection_id
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from telemetry.counters import Counters
-from telemetry.log_throttle import LogThrottle
+from sluicemq.contracts.login import OF_ANOTHER_LOGIN
+from sluicemq.contracts.session_event import LoginChecked, LoginCheckRequested
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.drain import Drain
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
-from telemetry.stall_watchdog import StallWatchdog
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 _STOP_TIMEOUT = 5.0  # seconds for the connections' last writes to reach Kafka
 

@@ -6,12 +6,12 @@ resumed (I8).
 
 from dataclasses import replace
 
-from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
-from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
-from contracts.will_record import Will
 from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import NO_PROPERTIES
+from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, record_bytes
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 

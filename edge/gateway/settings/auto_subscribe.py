@@ -11,8 +11,8 @@ from typing import Annotated, Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from contracts.shared_record import is_group
 from edge.mqtt.packets import Subscription
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import stays_within_level, validate_filter
 

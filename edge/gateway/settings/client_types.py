@@ -3,8 +3,8 @@
 import re
 from dataclasses import dataclass
 
-from contracts.kafka_topics import is_plain_client_id
-from contracts.session_event import APPLICATION, DEVICE
+from sluicemq.contracts.kafka_topics import is_plain_client_id
+from sluicemq.contracts.session_event import APPLICATION, DEVICE
 
 NOT_KEPT = (
     "no messages are queued for this APPLICATION while it is offline: its session ends with its connection"

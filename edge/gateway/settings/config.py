@@ -1,4 +1,4 @@
-"""A gateway's validated settings, and the values derived from them. `configuration.sections` declares them."""
+"""A gateway's validated settings, and the values derived from them. `sluicemq.configuration.sections` declares them."""
 
 import re
 from functools import cached_property
@@ -6,17 +6,17 @@ from typing import Any, Self
 
 from pydantic import field_validator, model_validator
 
-from configuration.node import NodeSettings
-from configuration.sections.authentication import AuthSection
-from configuration.sections.gateway import EdgeSection, MqttSection, TopicSection
-from configuration.sections.node import CoordinatorSection
 from edge.gateway.limits.settings import LimitSettings
 from edge.gateway.listeners.settings import ListenerSettings
 from edge.gateway.settings.auto_subscribe import AutoSubscription, parse_rules
 from edge.gateway.settings.client_types import ClientTypes
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.mqtt.limits import ServerLimits
-from kafkaio import KafkaConnection
+from sluicemq.configuration.node import NodeSettings
+from sluicemq.configuration.sections.authentication import AuthSection
+from sluicemq.configuration.sections.gateway import EdgeSection, MqttSection, TopicSection
+from sluicemq.configuration.sections.node import CoordinatorSection
+from sluicemq.kafka_io import KafkaConnection
 
 
 class TopicSettings(TopicSection):

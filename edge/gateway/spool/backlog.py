@@ -5,9 +5,9 @@ import secrets
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from contracts.wall_clock import correction_ms, epoch_ms, uptime_ms
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.database import SpoolDatabase
+from sluicemq.contracts.wall_clock import correction_ms, epoch_ms, uptime_ms
 
 _READ_BYTES = 256 << 10
 _STEP_MS = 250  # a smaller difference may only be a pause between reading the two clocks

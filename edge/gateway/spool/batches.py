@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from contracts.link.port import InboundMessage
-from contracts.link.spooled import PackedMessage
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.link.spooled import PackedMessage
 
 _encode = msgspec.msgpack.Encoder().encode
 _split = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode

@@ -6,13 +6,13 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-from contracts.link.envelope import SpoolPosition
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.spool import Spool
-from telemetry.background import watched
+from sluicemq.contracts.link.envelope import SpoolPosition
+from sluicemq.telemetry.background import watched
 
 Send = Callable[[SpoolPosition, Batch], None]
-"""Appends a batch to the uplink; see `contracts.link.spooled` for the position."""
+"""Appends a batch to the uplink; see `sluicemq.contracts.link.spooled` for the position."""
 _MIN_BYTES, _MAX_BYTES = 64 << 10, 8 << 20
 _MESSAGE_BYTES = 512  # added for each message, because the coordinator's time depends on their number
 _QUEUEING = 1.0  # seconds of delay that the drain may cause

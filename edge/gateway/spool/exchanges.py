@@ -3,10 +3,10 @@
 The cluster never learns of them, so they prevent a duplicate only if the client returns to this edge.
 """
 
-from contracts.link.port import Done
 from edge.gateway.spool.writer import SpoolWriter
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
+from sluicemq.contracts.link.port import Done
 
 _PREFIX = "qos2/"
 

@@ -9,17 +9,17 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from contracts.link.port import Done, InboundMessage, Result
-from contracts.state_record import SpoolState
 from edge.gateway.spool.backlog import SpoolBacklog
 from edge.gateway.spool.database import SpoolDatabase
 from edge.gateway.spool.exchanges import SpooledExchanges
 from edge.gateway.spool.writer import DURABLE, SpoolWriter
+from sluicemq.contracts.link.port import Done, InboundMessage, Result
+from sluicemq.contracts.state_record import SpoolState
 from sluicemq.formats.system_topics import BROKERS
 from sluicemq.formats.topics import DELAYED_PREFIX
-from telemetry.counters import Counters
-from telemetry.health import Failure
-from telemetry.node.indicators import Indicators
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.health import Failure
+from sluicemq.telemetry.node.indicators import Indicators
 
 log = logging.getLogger(__name__)
 

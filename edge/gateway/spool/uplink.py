@@ -8,18 +8,18 @@ import time
 from collections import deque
 from typing import override
 
-from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition
-from contracts.link.leases import UNORDERED_KINDS, Committed, Leave
-from contracts.link.messages import Request
-from contracts.link.port import FENCED, InboundMessage
-from contracts.link.spooled import MAX_MESSAGES, SPOOLED
 from edge.gateway.link.uplink import UplinkRecord, UplinkWriter
 from edge.gateway.spool.batches import Batch, join_messages
 from edge.gateway.spool.drain import Drain
 from edge.gateway.spool.errors import SpoolError
 from edge.gateway.spool.spool import Spool
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Appender
+from sluicemq.contracts.link.envelope import PUBLISH, Envelope, SpoolPosition
+from sluicemq.contracts.link.leases import UNORDERED_KINDS, Committed, Leave
+from sluicemq.contracts.link.messages import Request
+from sluicemq.contracts.link.port import FENCED, InboundMessage
+from sluicemq.contracts.link.spooled import MAX_MESSAGES, SPOOLED
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.appender import Appender
 
 _LARGE_BYTES = 64 << 10  # such a message travels alone, so that its record fits wherever the message does
 

@@ -10,13 +10,13 @@ from functools import partial
 
 from msgspec import Raw
 
-from contracts.link.port import Done, InboundMessage, Result
-from contracts.wall_clock import uptime_ms
 from edge.gateway.spool.backlog import SpoolBacklog
 from edge.gateway.spool.batches import Batch, encode_message, join_messages
 from edge.gateway.spool.errors import SpoolWriteError
-from telemetry.background import watched
-from telemetry.log_throttle import LogThrottle
+from sluicemq.contracts.link.port import Done, InboundMessage, Result
+from sluicemq.contracts.wall_clock import uptime_ms
+from sluicemq.telemetry.background import watched
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 

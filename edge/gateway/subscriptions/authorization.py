@@ -18,14 +18,14 @@ from sluicemq.formats.system_topics import BRIDGES, PRESENCE, SYSTEM_PREFIX, rea
 from sluicemq.formats.topics import overlaps, parse_exclusive, parse_share
 
 if TYPE_CHECKING:
-    from identity.rules import Permissions
+    from sluicemq.identity.rules import Permissions
 
 
 def permissions_of(connection: Connection) -> Permissions | None:
     """What a client may receive; None without authentication."""
     if connection.permissions is not None or not connection.login.credentials:
         return connection.permissions
-    from identity.rules import UNRESTRICTED  # a node without authentication never loads that package
+    from sluicemq.identity.rules import UNRESTRICTED  # a node without authentication never loads that package
 
     return UNRESTRICTED
 

@@ -8,16 +8,16 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Container, Mapping
 
-from contracts.link.messages import CoordinatorChanged
-from contracts.link.port import Link
-from contracts.link.subscriptions import CheckSubscriptions, SubscriptionsContradicted, key_batches
-from contracts.subscription_record import decode_key, encode_key
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.link.replies import ask
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.writer import PendingWrites
-from telemetry.background import watched
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.subscriptions import CheckSubscriptions, SubscriptionsContradicted, key_batches
+from sluicemq.contracts.subscription_record import decode_key, encode_key
+from sluicemq.telemetry.background import watched
 
 _QUERIES = 8  # in flight, so that checking leaves bandwidth for messages
 

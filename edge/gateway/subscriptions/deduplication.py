@@ -8,7 +8,7 @@ A rule's output has its own source partitions (`contracts.routed_record`) and di
 has had such a record, the input's partition decides.
 """
 
-from contracts.routed_record import is_of_rule, partition_at_source
+from sluicemq.contracts.routed_record import is_of_rule, partition_at_source
 
 
 class DeduplicationOffsets:

@@ -10,12 +10,6 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 
-from contracts.integration_session import TOPIC_PREFIX
-from contracts.link.port import Link, Result
-from contracts.link.subscriptions import CheckClaim, Holder
-from contracts.session_event import Subscription
-from contracts.shared_record import is_group
-from contracts.subscription_record import CLAIMED, HELD
 from edge.gateway.connections.connection import Connection
 from edge.gateway.link.replies import ask, reply
 from edge.gateway.subscriptions.registry import Registry
@@ -23,8 +17,14 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.contracts.integration_session import TOPIC_PREFIX
+from sluicemq.contracts.link.port import Link, Result
+from sluicemq.contracts.link.subscriptions import CheckClaim, Holder
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import CLAIMED, HELD
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive, parse_exclusive
-from telemetry.background import watched
+from sluicemq.telemetry.background import watched
 
 log = logging.getLogger(__name__)
 

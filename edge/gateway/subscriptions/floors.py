@@ -10,10 +10,10 @@ to it, and the client would get that message neither live nor retained (I9).
 import asyncio
 from collections.abc import Callable
 
-from contracts.link.port import Link
-from contracts.link.publishing import GetPublishEnds, PublishEnds
 from edge.gateway.link.replies import ask
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.publishing import GetPublishEnds, PublishEnds
 
 
 class SubscriptionFloors:

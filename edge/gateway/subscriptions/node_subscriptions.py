@@ -5,12 +5,6 @@ from collections.abc import Callable, Container, Iterable
 from functools import partial
 from itertools import chain
 
-from contracts.client_activity import SUBSCRIBE
-from contracts.link.port import Result
-from contracts.link.subscriptions import RemoveLeftovers
-from contracts.session_event import Granted, Subscription
-from contracts.shared_record import is_group
-from contracts.subscription_record import encode_key
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
@@ -36,9 +30,15 @@ from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.reason_codes import code_name
 from edge.mqtt.states import State
+from sluicemq.contracts.client_activity import SUBSCRIBE
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.link.subscriptions import RemoveLeftovers
+from sluicemq.contracts.session_event import Granted, Subscription
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import encode_key
 from sluicemq.formats.topics import is_exclusive
-from telemetry.refusals import PER_CLIENT
-from telemetry.stall_watchdog import StallWatchdog
+from sluicemq.telemetry.refusals import PER_CLIENT
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 _Apply = Callable[[Iterable[str], PendingWrites], None]
 """Handles one batch of a connection's filters."""

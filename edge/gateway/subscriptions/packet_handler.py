@@ -14,11 +14,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
-from contracts import session_event
-from contracts.client_activity import SUBSCRIBE
-from contracts.link.port import Result
-from contracts.session_subscriptions import ended_together
-from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import Subscription
 from edge.gateway.settings.denied_filters import DeniedFilters
@@ -39,10 +34,15 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
+from sluicemq.contracts import session_event
+from sluicemq.contracts.client_activity import SUBSCRIBE
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.session_subscriptions import ended_together
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.mount_points import MountPoint, is_too_long
 from sluicemq.formats.topics import is_exclusive, parse_exclusive
-from telemetry.counters import Counters
-from telemetry.refusals import PER_CLIENT
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.refusals import PER_CLIENT
 
 Answer = Callable[[list[int]], None]
 """Receives a packet's reason codes."""

@@ -5,14 +5,14 @@ import time
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from configuration.sections.limits import LimitSection
-from contracts.quotas import NEARLY_FULL, SHAPES, SUBSCRIPTION_BYTES, SUBSCRIPTIONS, QuotaUsage, fits
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.configuration.sections.limits import LimitSection
+from sluicemq.contracts.quotas import NEARLY_FULL, SHAPES, SUBSCRIPTION_BYTES, SUBSCRIPTIONS, QuotaUsage, fits
 from sluicemq.formats.topics import SHARE_PREFIX, Shape, is_exclusive, parse_exclusive, shape_of
-from telemetry.counters import Counters
-from telemetry.log_throttle import LogThrottle
+from sluicemq.telemetry.counters import Counters
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 

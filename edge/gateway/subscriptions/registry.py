@@ -6,9 +6,6 @@ it then needs no record. A shared subscription is never confirmed, because its r
 
 from dataclasses import dataclass, field
 
-from contracts import session_event
-from contracts.shared_record import is_group
-from contracts.subscription_record import APPLICATION_KIND
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
@@ -16,6 +13,9 @@ from edge.gateway.subscriptions.quota import SubscriptionQuota
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.writer import kind_of
+from sluicemq.contracts import session_event
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND
 
 
 def is_application_share(connection: Connection, filter: str) -> bool:

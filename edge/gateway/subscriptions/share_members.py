@@ -2,13 +2,13 @@
 
 from collections.abc import Callable, Iterable
 
-from contracts.link.application_shares import JoinShare, LeaveShare, PrepareShare, ShareRejection
-from contracts.link.messages import CoordinatorChanged
-from contracts.link.port import Link
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 from edge.gateway.link.replies import ask
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.link.application_shares import JoinShare, LeaveShare, PrepareShare, ShareRejection
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.link.port import Link
 
 _REASONS = {
     ShareRejection.NO_TOPIC: ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR,
@@ -18,7 +18,7 @@ _REASONS = {
 
 
 class ShareMembers:
-    """The edge's side of `contracts.link.application_shares`."""
+    """The edge's side of `sluicemq.contracts.link.application_shares`."""
 
     def __init__(self, link: Link) -> None:
         self._link = link

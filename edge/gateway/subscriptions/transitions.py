@@ -4,14 +4,14 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
-from contracts.session_event import StoredHistory
-from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.history import Change, SubscriptionHistory
 from edge.gateway.matching.local import Subscription
 from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.writer import SubscriptionWriter
+from sluicemq.contracts.session_event import StoredHistory
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.topics import overlaps, shape_of
 
 _COMPARED = 20  # among more filters of one QoS, one is assumed to overlap, which only delays the answer

@@ -3,16 +3,16 @@
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from contracts import subscription_record
-from contracts.link.port import FENCED, Done, Link, Log, Result
-from contracts.link.subscriptions import checksum_of
-from contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
-from contracts.session_subscriptions import portions_of, record_of
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 from edge.gateway.connections.session_events import SessionEvents
 from edge.mqtt.states import State
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.link.port import FENCED, Done, Link, Log, Result
+from sluicemq.contracts.link.subscriptions import checksum_of
+from sluicemq.contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
+from sluicemq.contracts.session_subscriptions import portions_of, record_of
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from sluicemq.formats.topics import is_exclusive
 
 

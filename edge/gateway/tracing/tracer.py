@@ -10,21 +10,21 @@ from collections import OrderedDict
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.port import InboundMessage, Result
-from contracts.persisted_record import Message
-from contracts.routed_record import decode_route
-from contracts.trace_record import TraceSwitch
-from contracts.wall_clock import correction_ms
 from edge.mqtt.events import ConnectionEnded, DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.reason_codes import FAILURE, code_name
 from edge.mqtt.server import ServerConnection
-from kafkaio import Message as KafkaMessage
-from kafkaio.records import position_of, record_headers
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.trace_record import TraceSwitch
+from sluicemq.contracts.wall_clock import correction_ms
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Message as KafkaMessage
+from sluicemq.kafka_io.records import position_of, record_headers
 
 MAX_STEPS = 1_000
 """Per second. Further steps are only counted, so that tracing `#` cannot flood Kafka."""

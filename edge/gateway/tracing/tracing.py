@@ -3,13 +3,13 @@
 import asyncio
 from typing import Any
 
-from contracts import trace_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.messages import CoordinatorChanged
-from contracts.link.monitoring import RepeatTraces, TraceSwitched
-from contracts.link.port import Link, Log
-from contracts.trace_record import TraceSwitch
 from edge.gateway.tracing.tracer import Tracer
+from sluicemq.contracts import trace_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.link.monitoring import RepeatTraces, TraceSwitched
+from sluicemq.contracts.link.port import Link, Log
+from sluicemq.contracts.trace_record import TraceSwitch
 
 
 class Tracing:

@@ -10,8 +10,8 @@ import pytest
 
 from admin.api.app import PREFIX
 from admin.api.path_names import encode_name
-from contracts.kafka_topics import KafkaTopic
-from identity.unauthorized import Unauthorized
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.identity.unauthorized import Unauthorized
 from tests.admin.api.conftest import PASSWORD
 from tests.admin.cluster.fakes import GATEWAY, SINK, STANDBY, WEBHOOK
 

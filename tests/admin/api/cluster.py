@@ -15,7 +15,9 @@ from admin.clients.retained import Place
 from admin.clients.sessions import ApplicationProgress
 from admin.clients.topic_watch import TopicWatch
 from admin.clients.view import ClusterView
-from contracts import (
+from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
+from coordinator.sessions.ownership import Ownership
+from sluicemq.contracts import (
     command_answer,
     delayed_record,
     publish_record,
@@ -23,10 +25,10 @@ from contracts import (
     session_record,
     subscription_record,
 )
-from contracts.command_answer import DONE, CommandAnswer
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import (
+from sluicemq.contracts.command_answer import DONE, CommandAnswer
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import (
     DEVICE,
     HAND_OVER,
     ChangeWanted,
@@ -36,11 +38,9 @@ from contracts.session_event import (
     SessionEvent,
     Subscription,
 )
-from contracts.session_subscriptions import record_of
-from contracts.subscription_record import DEVICE_KIND, NODE_KIND
-from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
-from coordinator.sessions.ownership import Ownership
-from kafkaio import Message
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.subscription_record import DEVICE_KIND, NODE_KIND
+from sluicemq.kafka_io import Message
 
 BOOT = "b"
 

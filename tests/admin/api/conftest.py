@@ -11,11 +11,11 @@ from admin.api.app import PREFIX, create_app
 from admin.api.caller import CSRF_HEADER
 from admin.api.services import Services
 from admin.cluster.sinks import SinkUrls
-from identity.database import open_database
-from identity.roles import UserRole
+from sluicemq.identity.database import open_database
+from sluicemq.identity.roles import UserRole
 from tests.admin.api.cluster import FakeCluster
 from tests.admin.cluster.fakes import FakeParts
-from tests.identity.hashing import cheap_hashes
+from tests.sluicemq.identity.hashing import cheap_hashes
 
 PASSWORD = "a-long-password"
 

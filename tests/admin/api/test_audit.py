@@ -8,11 +8,11 @@ from unittest.mock import Mock
 import pytest
 
 from admin.api.caller import CSRF_HEADER
-from contracts import drain_record
-from identity.audit import AuditTrail
-from identity.dump import dump_rows
-from identity.models import AuditRow
-from identity.roles import UserRole
+from sluicemq.contracts import drain_record
+from sluicemq.identity.audit import AuditTrail
+from sluicemq.identity.dump import dump_rows
+from sluicemq.identity.models import AuditRow
+from sluicemq.identity.roles import UserRole
 from tests.admin.api.changing_requests import ALIASES, EXAMPLES, SECRET, kafka_writes, operations
 from tests.admin.api.conftest import PASSWORD
 from tests.admin.cluster.fakes import COORDINATOR, GATEWAY

@@ -6,7 +6,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.services import Services
-from contracts.state_record import Authentication
+from sluicemq.contracts.state_record import Authentication
 from tests.admin.cluster.fakes import GATEWAY, FakeParts
 
 SECRET = "s" * 40

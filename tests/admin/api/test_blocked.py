@@ -6,7 +6,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.services import Services
-from identity.unauthorized import Unauthorized
+from sluicemq.identity.unauthorized import Unauthorized
 
 pytestmark = pytest.mark.integration
 

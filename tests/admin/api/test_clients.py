@@ -10,8 +10,8 @@ from admin.api.problems import MEDIA_TYPE
 from admin.api.services import Services
 from admin.clients.follower import LOADING, UNREACHABLE, ViewStatus
 from admin.clients.queued import DeviceMessages
-from contracts.session_event import APPLICATION, NEVER, Subscription
-from contracts.will_record import Will
+from sluicemq.contracts.session_event import APPLICATION, NEVER, Subscription
+from sluicemq.contracts.will_record import Will
 from tests.admin.api.cluster import FakeCluster
 
 pytestmark = pytest.mark.integration

@@ -9,9 +9,9 @@ from admin.api.problems import MEDIA_TYPE
 from admin.cluster.kafka import Group
 from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import GONE
-from contracts.historical_record import HistoricalRecord
-from contracts.kafka_topics import KafkaTopic
-from contracts.state_record import FailingCheck
+from sluicemq.contracts.historical_record import HistoricalRecord
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.contracts.state_record import FailingCheck
 from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, SINK, STANDBY, WEBHOOK, FakeParts
 
 pytestmark = pytest.mark.integration

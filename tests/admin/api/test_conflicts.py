@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.tenant_record import TenantRecords
+from sluicemq.contracts.tenant_record import TenantRecords
 
 pytestmark = pytest.mark.integration
 

@@ -6,8 +6,8 @@ import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.services import Services
-from identity.credentials import BasicCredentials
-from identity.passwords import is_password
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.passwords import is_password
 
 pytestmark = pytest.mark.integration
 

@@ -6,8 +6,8 @@ import pytest
 
 from admin.clients.delayed import KEPT_OUTCOMES
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotFoundError
-from contracts.delayed_record import CANCELLED, encode_key
-from identity.changes import recording
+from sluicemq.contracts.delayed_record import CANCELLED, encode_key
+from sluicemq.identity.changes import recording
 
 
 def test_pending_messages_are_listed_soonest_first(admin, cluster):

@@ -6,12 +6,12 @@ from unittest.mock import Mock
 import pytest
 
 from admin.clients.queued import DeviceMessages
-from contracts.client_activity import ClientActivity, Refusal, Traffic
-from contracts.client_drops import ClientDrops
-from contracts.hook_trial import HookCounts, TrialResult
-from contracts.session_event import Subscription
-from contracts.state_record import HookState
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.client_activity import ClientActivity, Refusal, Traffic
+from sluicemq.contracts.client_drops import ClientDrops
+from sluicemq.contracts.hook_trial import HookCounts, TrialResult
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.state_record import HookState
+from sluicemq.contracts.wall_clock import epoch_ms
 from tests.admin.cluster.fakes import ACTIVE, GATEWAY, SINK
 
 DROPPER = HookState("transformations[0]", "SELECT …", True)

@@ -14,7 +14,7 @@ from schemathesis.specs.openapi.checks import response_schema_conformance
 
 from admin.api.app import PREFIX
 from admin.cluster.sinks import Sinks, SinkUrls
-from identity.settings import SETTINGS
+from sluicemq.identity.settings import SETTINGS
 from tests.admin.api.changing_requests import BLOCK, EXAMPLES, Example, kafka_writes, operations
 from tests.admin.api.conftest import PASSWORD
 

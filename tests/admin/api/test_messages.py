@@ -9,9 +9,9 @@ from fastapi.testclient import TestClient
 
 from admin.api.problems import MEDIA_TYPE
 from admin.clients.publishing import Publisher
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import MessageProperties, PublishRecord
-from kafkaio.writing import Writer
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
+from sluicemq.kafka_io.writing import Writer
 from tests.admin.api.cluster import FakeCluster
 
 pytestmark = pytest.mark.integration

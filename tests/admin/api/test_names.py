@@ -4,7 +4,7 @@ from urllib.parse import quote
 
 import pytest
 
-from contracts.publish_record import PublishRecord
+from sluicemq.contracts.publish_record import PublishRecord
 from tests.admin.api.conftest import PASSWORD
 
 NAMES = ["hall/1", "hall%2F1", "hall/", "hall/rules", "/", "%", ".", "..", "../users", "import", " ü?&=\\ \n"]

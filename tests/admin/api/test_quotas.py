@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 
-from contracts import quotas
-from contracts.publish_record import PublishRecord
-from contracts.quotas import QuotaUsage
+from sluicemq.contracts import quotas
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.quotas import QuotaUsage
 from tests.admin.cluster.fakes import EDGE, GATEWAY, ROUTER
 
 

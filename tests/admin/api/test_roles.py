@@ -7,7 +7,7 @@ from fastapi.testclient import TestClient
 
 from admin.api.app import PREFIX, create_app
 from admin.api.services import Services
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 from tests.admin.api.conftest import LogIn
 
 pytestmark = pytest.mark.integration

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from fastapi.testclient import TestClient
 
-from contracts import subscription_record
-from contracts.subscription_record import SubscriptionRecord
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from tests.admin.api.cluster import FakeCluster
 from tests.admin.cluster.fakes import GATEWAY, FakeParts
 

@@ -8,7 +8,7 @@ from admin.api.attempts import PER_ADDRESS, PER_USER
 from admin.api.caller import COOKIE, CSRF_HEADER
 from admin.api.problems import MEDIA_TYPE
 from admin.api.services import Services
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 from tests.admin.api.conftest import PASSWORD, LogIn
 
 pytestmark = pytest.mark.integration

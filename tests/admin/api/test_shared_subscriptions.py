@@ -4,8 +4,8 @@ import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.services import Services
-from contracts.kafka_topics import KafkaTopic
-from identity.shared_subscriptions import SharedSubscription
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.identity.shared_subscriptions import SharedSubscription
 from tests.admin.cluster.fakes import FakeParts
 
 pytestmark = pytest.mark.integration

@@ -7,9 +7,9 @@ import jwt
 import pytest
 
 from admin.api.caller import CSRF_HEADER
-from configuration.errors import ConfigurationError
-from identity.roles import UserRole
-from identity.single_sign_on import configured_single_sign_on
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.single_sign_on import configured_single_sign_on
 
 pytestmark = pytest.mark.integration
 

@@ -14,7 +14,7 @@ from websockets.sync.client import connect
 from admin.api.app import PREFIX, create_app
 from admin.api.server import MAX_HEAD_BYTES, MAX_WEBSOCKET_MESSAGE_BYTES, server_config
 from admin.api.size_limits import MAX_ANONYMOUS_BYTES, MAX_OPERATOR_BYTES, MAX_VIEWER_BYTES
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 from tests.admin.api.conftest import PASSWORD
 
 

@@ -7,9 +7,9 @@ import pytest
 
 from admin.api.routes import stored_messages
 from admin.cluster.sinks import SinkUrls
-from contracts.publish_record import MessageProperties, PublishRecord, encode_headers
-from identity.roles import UserRole
-from stores.messages import ArrivedMessage
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, encode_headers
+from sluicemq.identity.roles import UserRole
+from sluicemq.stores.messages import ArrivedMessage
 from tests.admin.cluster.fakes import FakeParts
 
 HEADERS = encode_headers(

@@ -2,8 +2,8 @@
 
 import pytest
 
-from contracts.publish_record import PublishRecord
-from contracts.session_event import Subscription
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.session_event import Subscription
 from sluicemq.formats.mount_points import MountPoint
 from tests.admin.api.changing_requests import kafka_writes  # noqa: F401 - a fixture
 

@@ -3,8 +3,8 @@
 import pytest
 
 from admin.clients import topic_tree, topic_watch
-from contracts.publish_record import PublishRecord
-from identity.roles import UserRole
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.identity.roles import UserRole
 from tests.admin.topic_states import wait_until
 
 

@@ -7,11 +7,11 @@ import threading
 import pytest
 
 from admin.cluster.running_traces import MAX_MESSAGES, RunningTraces
-from contracts.trace_record import MAX_TRACES, decode_switch
-from kafkaio import KafkaError, KafkaException
+from sluicemq.contracts.trace_record import MAX_TRACES, decode_switch
+from sluicemq.kafka_io import KafkaError, KafkaException
 from tests.admin.api.changing_requests import kafka_writes
 from tests.admin.cli.test_trace import WAY, step
-from tests.stores.servers import eventually
+from tests.sluicemq.stores.servers import eventually
 
 pytestmark = pytest.mark.integration
 

@@ -5,13 +5,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.client_activity import PUBLISH, ClientActivity, Refusal
-from contracts.hooked_record import Notice, announcement
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import ORIGINAL_PAYLOAD, HookStamp, RetainedRecord, encode_headers
-from contracts.state_record import HookState
-from contracts.will_record import Will
-from identity.roles import UserRole
+from sluicemq.contracts.client_activity import PUBLISH, ClientActivity, Refusal
+from sluicemq.contracts.hooked_record import Notice, announcement
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import ORIGINAL_PAYLOAD, HookStamp, RetainedRecord, encode_headers
+from sluicemq.contracts.state_record import HookState
+from sluicemq.contracts.will_record import Will
+from sluicemq.identity.roles import UserRole
 from tests.admin.api.test_explain import ACTIVE
 
 SECRET = "pin4711"

@@ -9,14 +9,14 @@ import pytest
 
 from admin.cluster.dead_letters import DeadLetter
 from admin.cluster.sinks import SinkUrls
-from contracts import delayed_record, publish_record
-from contracts.client_activity import ClientActivity
-from contracts.dead_letter import Document
-from contracts.publish_record import PublishRecord
-from contracts.session_event import Subscription
-from contracts.will_record import Will
-from identity.roles import UserRole
-from stores.messages import ArrivedMessage
+from sluicemq.contracts import delayed_record, publish_record
+from sluicemq.contracts.client_activity import ClientActivity
+from sluicemq.contracts.dead_letter import Document
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.will_record import Will
+from sluicemq.identity.roles import UserRole
+from sluicemq.stores.messages import ArrivedMessage
 from tests.admin.api.changing_requests import (  # noqa: F401 - a fixture
     EXAMPLES,
     Example,

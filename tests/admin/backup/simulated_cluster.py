@@ -8,17 +8,31 @@ from collections import defaultdict
 from functools import partial
 from itertools import count
 
-from contracts import persisted_record, session_event, session_record, shared_record, subscription_record
-from contracts.application_progress import Progress, ranges_of
-from contracts.application_shares import consumer_group, source_of
-from contracts.consumer_groups import intake_group, sessions_group
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.persisted_log import ClearedMessages, PartitionFold, is_shared
-from contracts.persisted_record import EventKind
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.record_format import Sharing
-from contracts.session_event import (
+from coordinator.sessions.effects import Clear, PublishWill, Return, Store
+from coordinator.sessions.ownership import Ownership
+from coordinator.sessions.returns.reader import _portion
+from coordinator.shares.applications.dispatch import GroupPartition
+from coordinator.shares.dispatch import SharedMessage, receiver
+from coordinator.shares.partition import DispatchedPartition
+from coordinator.shares.writing import Records
+from coordinator.subscriptions.groups import Member
+from sluicemq.contracts import (
+    persisted_record,
+    session_event,
+    session_record,
+    shared_record,
+    subscription_record,
+)
+from sluicemq.contracts.application_progress import Progress, ranges_of
+from sluicemq.contracts.application_shares import consumer_group, source_of
+from sluicemq.contracts.consumer_groups import intake_group, sessions_group
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_log import ClearedMessages, PartitionFold, is_shared
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.session_event import (
     APPLICATION,
     NEVER,
     ApplicationProgress,
@@ -29,19 +43,11 @@ from contracts.session_event import (
     Subscribed,
     Subscription,
 )
-from contracts.session_subscriptions import record_of
-from contracts.share_strategies import Strategies
-from contracts.will_record import Will
-from coordinator.sessions.effects import Clear, PublishWill, Return, Store
-from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.returns.reader import _portion
-from coordinator.shares.applications.dispatch import GroupPartition
-from coordinator.shares.dispatch import SharedMessage, receiver
-from coordinator.shares.partition import DispatchedPartition
-from coordinator.shares.writing import Records
-from coordinator.subscriptions.groups import Member
-from kafkaio.recipient_lists import RecipientLists
-from stores.sql_limit import QueueLimit
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.share_strategies import Strategies
+from sluicemq.contracts.will_record import Will
+from sluicemq.kafka_io.recipient_lists import RecipientLists
+from sluicemq.stores.sql_limit import QueueLimit
 from tests.admin.backup.simulated_kafka import Partitions
 
 TOPICS = KafkaTopics("simulated")

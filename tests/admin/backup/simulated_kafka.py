@@ -3,9 +3,9 @@
 from collections import defaultdict
 from types import SimpleNamespace
 
-from contracts.partitioner import partition_of
-from kafkaio import Message
-from kafkaio.batches import last_per_key
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import last_per_key
 
 
 class Partitions:

@@ -11,18 +11,18 @@ from admin.backup import barriers
 from admin.backup.barriers import await_router, await_uplinks
 from admin.backup.logs import Logs
 from admin.errors import AdminError
-from contracts import router_record, typed_json
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.envelope import PUBLISH, Envelope
-from contracts.link.leases import EdgeRecord, encode_edge
-from contracts.partitioner import partition_of
-from contracts.route_table import APP, APPSHARE, DEVICE, SHARE
-from contracts.router_record import PositionRecord
-from kafkaio import TopicPartition
-from kafkaio.clients import new_consumer, new_producer
+from sluicemq.contracts import router_record, typed_json
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.envelope import PUBLISH, Envelope
+from sluicemq.contracts.link.leases import EdgeRecord, encode_edge
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, SHARE
+from sluicemq.contracts.router_record import PositionRecord
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
-from tests.kafkaio.test_drain_barrier import answer_to
+from sluicemq.kafka_io import TopicPartition
+from sluicemq.kafka_io.clients import new_consumer, new_producer
+from tests.sluicemq.kafka_io.test_drain_barrier import answer_to
 
 pytestmark = pytest.mark.integration
 

@@ -11,14 +11,14 @@ import pytest
 from admin.backup import queues, restoring
 from admin.backup.entries import Entry
 from admin.backup.sessions import StoredSession
-from contracts import persisted_record, session_record
-from contracts.publish_record import routes_version_header
-from contracts.routed_record import Route
-from contracts.session_event import StoredChange, StoredHistory, Subscription
-from contracts.session_record import OFFLINE, SessionRecord
 from edge.gateway.delivery.sender import _as_routed, _merged
 from edge.gateway.matching import local
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
+from sluicemq.contracts import persisted_record, session_record
+from sluicemq.contracts.publish_record import routes_version_header
+from sluicemq.contracts.routed_record import Route
+from sluicemq.contracts.session_event import StoredChange, StoredHistory, Subscription
+from sluicemq.contracts.session_record import OFFLINE, SessionRecord
 from sluicemq.formats.topics import matches
 from tests.admin.backup.simulated_cluster import TOPICS, headers_at
 from tests.seeds import seeds

@@ -10,16 +10,16 @@ from itertools import count
 import pytest
 
 from admin.backup import restoring
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.persisted_record import encode_key
-from contracts.tenant_record import TenantLimits
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import Properties
-from kafkaio.clients import new_producer
-from kafkaio.offsets import Offsets
-from kafkaio.settings_log import SettingsLog
-from sluicemq.kafka.errors import SettingsConflictError
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import encode_key
+from sluicemq.contracts.tenant_record import TenantLimits
+from sluicemq.kafka_config.errors import SettingsConflictError
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.admin.cli.test_maintenance import published
 from tests.live.device import V5, device, numbered
 from tests.live.peers import Peer, eventually

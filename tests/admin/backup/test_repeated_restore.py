@@ -8,17 +8,17 @@ import pytest
 from admin.backup import folder, restoring, target
 from admin.backup.entries import Row
 from admin.errors import AdminError
-from contracts.cluster_settings import RESTORE, STORE, RecordedSetting
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import OrderingRules
-from identity.credentials import BasicCredentials
-from identity.database import BATCH_ROWS
-from identity.dump import dump_rows, load_rows
-from identity.errors import InvalidError
-from identity.stored_credentials import StoredCredentials
-from stores import open_store
-from stores.store_id import IdentifiedStore
-from tests.identity.conftest import both, clock, database, open_it, server
+from sluicemq.contracts.cluster_settings import RESTORE, STORE, RecordedSetting
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import BATCH_ROWS
+from sluicemq.identity.dump import dump_rows, load_rows
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.stores import open_store
+from sluicemq.stores.store_id import IdentifiedStore
+from tests.sluicemq.identity.conftest import both, clock, database, open_it, server
 
 __all__ = ["both", "clock", "database", "open_it", "server"]
 

@@ -9,8 +9,8 @@ from admin.backup import restoring
 from admin.backup.entries import DelayedWill, Entry, Queued, Session
 from admin.backup.sessions import StoredSession
 from admin.backup.wills import with_wills
-from contracts import session_record
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts import session_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 OF_RELEASE_0_2_0 = (
     b'{"type":"session","client_id":"worker","client_type":"DEVICE","protocol":5,"expiry":60,"connected_at_ms":1,'

@@ -13,10 +13,10 @@ import pytest
 from admin.backup import folder, logs, persisted, saving
 from admin.backup.entries import Group, Queued, Session
 from admin.errors import AdminError
-from contracts import application_progress
-from contracts.ordering import OrderingRules
-from contracts.tenant_record import TenantRecords
-from stores import open_store
+from sluicemq.contracts import application_progress
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.contracts.tenant_record import TenantRecords
+from sluicemq.stores import open_store
 from tests.admin.backup.simulated_cluster import RECEIVERS, TOPICS, SimulatedCluster
 from tests.admin.backup.simulated_kafka import Readers
 from tests.seeds import seeds

@@ -13,7 +13,7 @@ import pytest
 from admin.cli.administration import LISTENING, administration
 from admin.errors import UsageError
 from admin.stack.ports import free_ports
-from tests.telemetry.scraping import Scrape
+from tests.sluicemq.telemetry.scraping import Scrape
 
 pytestmark = pytest.mark.integration
 

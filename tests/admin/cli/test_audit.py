@@ -11,16 +11,16 @@ import typer
 
 from admin.cli.auditing import UNAUDITED, add_auditing
 from admin.cli.main import app
-from contracts import state_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import GatewayState
-from identity.audit import AuditTrail
-from identity.changes import record_change
-from identity.database import open_database
-from identity.dump import dump_rows
-from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
-from identity.unauthorized import Unauthorized, UnauthorizedClients
-from kafkaio.writing import Writer
+from sluicemq.contracts import state_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import GatewayState
+from sluicemq.identity.audit import AuditTrail
+from sluicemq.identity.changes import record_change
+from sluicemq.identity.database import open_database
+from sluicemq.identity.dump import dump_rows
+from sluicemq.identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
+from sluicemq.identity.unauthorized import Unauthorized, UnauthorizedClients
+from sluicemq.kafka_io.writing import Writer
 from tests.admin.cluster.fakes import SINK
 
 SECRET = "never-to-be-shown"
@@ -72,7 +72,7 @@ ON_KAFKA = [
     ("backup", "saved --router-timeout 0", "Saved a backup"),
 ]
 ELSEWHERE = {"share mend", "restore", "dead-letters resend", "cluster upgrade", "sessions hand-over"}
-"""An alias, a command that the Kafka test runs on a second database, and those of tests/live and tests/kafkaio."""
+"""An alias, a command that the Kafka test runs on a second database, and those of the live and Kafka tests."""
 
 
 def commands():
@@ -183,6 +183,6 @@ def test_the_entries_of_a_command_share_one_connection(sluicemq, database, monke
             record_change(f"Changed {name}")
 
     add_auditing(changing)
-    monkeypatch.setattr("identity.database.open_database", opening := Mock(wraps=open_database))
+    monkeypatch.setattr("sluicemq.identity.database.open_database", opening := Mock(wraps=open_database))
     changing(["--database", sluicemq.url], standalone_mode=False)
     assert (AuditTrail(database).count(), opening.call_count) == (3, 1)

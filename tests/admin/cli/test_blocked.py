@@ -4,10 +4,10 @@ import time
 
 import pytest
 
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.database import open_database
-from identity.unauthorized import Unauthorized, UnauthorizedClients
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.database import open_database
+from sluicemq.identity.unauthorized import Unauthorized, UnauthorizedClients
 from tests.admin.cli.identity_command import Command
 
 pytestmark = pytest.mark.integration

@@ -8,7 +8,7 @@ import pytest
 from rich.table import Table
 
 from admin.cli.console import out
-from identity.passwords import is_password
+from sluicemq.identity.passwords import is_password
 from tests.admin.cli.test_imports import stored
 
 NAME = "a\x1b[2J\x9b\r\u202e[/b]00:ab:cd:é"

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 import typer
 
-from identity.answers import ClientType, Rules
-from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
-from identity.database import open_database
-from identity.passwords import is_password
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import is_password
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.admin.cli.identity_command import Command
 
 pytestmark = pytest.mark.integration

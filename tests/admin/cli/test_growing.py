@@ -5,18 +5,18 @@ from contextlib import closing
 import pytest
 
 from admin.share_entities import entity_topic
-from contracts import state_record, subscription_record, typed_json
-from contracts.application_shares import consumer_group, share_target
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import KEY, POSITIONS, PositionRecord
-from contracts.state_record import IntegrationState
-from contracts.subscription_record import APPLICATION_KIND, SubscriptionRecord
-from contracts.wall_clock import epoch_ms
-from kafkaio import TopicPartition
-from kafkaio.clients import new_consumer
-from kafkaio.topics import create_topics, partition_count
-from kafkaio.writing import Writer
+from sluicemq.contracts import state_record, subscription_record, typed_json
+from sluicemq.contracts.application_shares import consumer_group, share_target
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import KEY, POSITIONS, PositionRecord
+from sluicemq.contracts.state_record import IntegrationState
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, SubscriptionRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka_io import TopicPartition
+from sluicemq.kafka_io.clients import new_consumer
+from sluicemq.kafka_io.topics import create_topics, partition_count
+from sluicemq.kafka_io.writing import Writer
 from tests.edge.gateway.delivery.devices.client import message_headers
 
 pytestmark = pytest.mark.integration

@@ -5,7 +5,7 @@ from contextlib import closing
 
 from alembic import command
 
-from identity.database import open_database
+from sluicemq.identity.database import open_database
 
 
 def test_a_new_database_is_announced_and_a_dry_run_creates_none(sluicemq, tmp_path, monkeypatch):

@@ -8,12 +8,12 @@ from dataclasses import replace
 import bcrypt
 import pytest
 
-from identity.answers import Failure, Success
-from identity.basic import BasicProvider
-from identity.blocked import BlockedClients
-from identity.database import open_database
-from identity.passwords import is_password
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import Failure, Success
+from sluicemq.identity.basic import BasicProvider
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import is_password
+from sluicemq.identity.stored_credentials import StoredCredentials
 
 pytestmark = pytest.mark.integration
 

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaConfigError
 
 
 @pytest.mark.parametrize(("error", "status"), [(KafkaConfigError, 2), (KafkaAccessError, 1)])

@@ -6,18 +6,18 @@ from dataclasses import replace
 
 import pytest
 
-from identity.answers import Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.errors import DatabaseUnavailableError
-from identity.filter_rules import FILTER
-from identity.imports.credentials_export import export_credentials
-from identity.imports.credentials_file import read_credentials
-from identity.imports.csv_rows import MAX_IMPORT_BYTES
-from identity.passwords import hash_password
-from identity.patterns import MAX_PATTERN
-from identity.rules import MAX_PATTERNS
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.errors import DatabaseUnavailableError
+from sluicemq.identity.filter_rules import FILTER
+from sluicemq.identity.imports.credentials_export import export_credentials
+from sluicemq.identity.imports.credentials_file import read_credentials
+from sluicemq.identity.imports.csv_rows import MAX_IMPORT_BYTES
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.patterns import MAX_PATTERN
+from sluicemq.identity.rules import MAX_PATTERNS
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.admin.cli.test_imports import stored
 
 pytestmark = pytest.mark.integration
@@ -41,7 +41,7 @@ def test_memory_does_not_hold_the_file(sluicemq, monkeypatch):
         finally:
             tracemalloc.stop()
 
-    monkeypatch.setattr("identity.stored_credentials.BATCH_ROWS", 5)
+    monkeypatch.setattr("sluicemq.identity.stored_credentials.BATCH_ROWS", 5)
     monkeypatch.setattr("admin.cli.listing.MAX_TABLE_ROWS", 5)
     hashed = hash_password(b"p")
     users = (BasicCredentials(name=str(n), username=str(n).ljust(length, "u")) for n in range(count))

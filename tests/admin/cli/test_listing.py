@@ -5,9 +5,9 @@ from contextlib import closing
 
 import pytest
 
-from contracts.wall_clock import epoch_ms
-from identity.database import BATCH_ROWS, open_database
-from identity.unauthorized import Unauthorized, UnauthorizedClients
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.identity.database import BATCH_ROWS, open_database
+from sluicemq.identity.unauthorized import Unauthorized, UnauthorizedClients
 
 NAMES = [f"pump{number:04}" for number in range(2 * BATCH_ROWS + 1)]
 

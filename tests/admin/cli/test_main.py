@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 from admin.cli.addresses import parse_address
 from admin.cli.main import app, main
 from admin.errors import UsageError
-from contracts.kafka_topics import KafkaTopics
 from edge.gateway.settings.config import GatewayConfig
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.conftest import LiveKafka
 
 run = CliRunner().invoke

@@ -9,8 +9,8 @@ import pytest
 from admin.kafka_topics import topic_administration
 from edge.mqtt.packets import Connect, Will
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 from tests.live.device import V5, device
 from tests.live.peers import Peer, eventually
 from tests.live.raw import drain_uplink, raw_connection

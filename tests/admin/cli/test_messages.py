@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from admin.cli.main import main
-from stores.messages import ArrivedMessage, MessageStore
+from sluicemq.stores.messages import ArrivedMessage, MessageStore
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 from admin.cli.main import app, main
 from admin.kafka_topics import topic_administration
 from admin.share_entities import compare
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from identity.shared_subscriptions import SharedSubscription
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.identity.shared_subscriptions import SharedSubscription
 from tests.admin.cli.identity_command import Command, Result
 from tests.conftest import LiveKafka
 

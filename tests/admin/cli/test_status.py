@@ -19,9 +19,9 @@ from admin.cluster import cluster as cluster_module
 from admin.cluster.cluster import ClusterSettings
 from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
-from contracts.client_drops import ClientDrops
-from contracts.session_census import Census
-from contracts.state_record import AdmissionState, Authentication, FailingCheck
+from sluicemq.contracts.client_drops import ClientDrops
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.state_record import AdmissionState, Authentication, FailingCheck
 from tests.admin.cluster.fakes import (
     ACTIVE,
     COORDINATOR,

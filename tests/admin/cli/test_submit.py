@@ -13,9 +13,9 @@ from types import SimpleNamespace
 import pytest
 
 from admin.stack.submission import Job
-from contracts.sizing import heap_for_devices
-from kafkaio import KafkaConnection
-from sluicemq.kafka.spark import spark_options
+from sluicemq.contracts.sizing import heap_for_devices
+from sluicemq.kafka_config.spark import spark_options
+from sluicemq.kafka_io import KafkaConnection
 
 
 @pytest.fixture(autouse=True)

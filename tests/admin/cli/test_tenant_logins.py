@@ -4,9 +4,9 @@ from contextlib import closing
 
 import pytest
 
-from identity.database import open_database
-from identity.rules import Permissions
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.rules import Permissions
+from sluicemq.identity.stored_credentials import StoredCredentials
 
 pytestmark = pytest.mark.integration
 

@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 
 def test_an_edge_writes_only_its_uplink(sluicemq):

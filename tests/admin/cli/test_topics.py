@@ -5,9 +5,9 @@ from unittest.mock import Mock
 import pytest
 
 from admin.kafka_topics import topic_administration
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio.topics import check_cleanup_policies
-from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.kafka_io.topics import check_cleanup_policies
 from tests.admin.topic_states import as_first_released, wait_for_setting
 
 pytestmark = pytest.mark.integration

@@ -2,8 +2,8 @@
 
 import pytest
 
-from identity.database import open_database
-from identity.users import Users
+from sluicemq.identity.database import open_database
+from sluicemq.identity.users import Users
 from tests.admin.cli.identity_command import Command
 
 SECRET = "s3cret-pw"

@@ -13,7 +13,7 @@ from admin.clients.administered import AdministeredClients, open_clients
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.clients.follower import LOADING, UNREACHABLE, UP
 from admin.clients.view import follow_cluster
-from contracts import (
+from sluicemq.contracts import (
     command_answer,
     delayed_record,
     publish_record,
@@ -21,17 +21,17 @@ from contracts import (
     session_event,
     session_record,
 )
-from contracts.command_answer import DONE, MOVED, NO_SESSION, CommandAnswer
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.publish_record import MessageProperties, PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import DISCONNECT, CommandGiven
-from contracts.session_record import CONNECTED, OFFLINE, SessionRecord
-from kafkaio.clients import new_consumer
-from kafkaio.records import record_headers
-from kafkaio.topics import partition_count
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts.command_answer import DONE, MOVED, NO_SESSION, CommandAnswer
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import DISCONNECT, CommandGiven
+from sluicemq.contracts.session_record import CONNECTED, OFFLINE, SessionRecord
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.clients import new_consumer
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.topics import partition_count
 
 pytestmark = pytest.mark.integration
 

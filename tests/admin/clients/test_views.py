@@ -10,14 +10,14 @@ from admin.clients.retained import RetainedMessages, RetainedQuery
 from admin.clients.search import matcher
 from admin.clients.sessions import ApplicationProgress, ClientQuery, SessionsView
 from admin.clients.subscriptions import SubscriptionQuery, SubscriptionsView
-from contracts import retained_record, session_record, subscription_record
-from contracts.application_progress import Progress
-from contracts.publish_record import MessageProperties, PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import InboundExchange, Subscription
-from contracts.session_record import CONNECTED, OFFLINE, SessionRecord, StoredWill
-from contracts.subscription_record import SubscriptionRecord
-from contracts.will_record import Will
+from sluicemq.contracts import retained_record, session_record, subscription_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import InboundExchange, Subscription
+from sluicemq.contracts.session_record import CONNECTED, OFFLINE, SessionRecord, StoredWill
+from sluicemq.contracts.subscription_record import SubscriptionRecord
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import matches
 

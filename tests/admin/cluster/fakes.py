@@ -13,10 +13,10 @@ from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration
-from contracts import state_record
-from contracts.dead_letter import Document
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.state_record import (
+from sluicemq.contracts import state_record
+from sluicemq.contracts.dead_letter import Document
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.state_record import (
     GatewayState,
     IntegrationState,
     Latency,
@@ -26,7 +26,7 @@ from contracts.state_record import (
     SinkState,
     SpoolState,
 )
-from contracts.topic_overrides import TopicOverrides
+from sluicemq.contracts.topic_overrides import TopicOverrides
 
 NOW = 1_700_000_000.0
 GATEWAY = GatewayState(

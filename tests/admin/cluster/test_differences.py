@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from admin.cluster.sinks import SinkUrls
-from configuration.cluster_settings import COMPARED, client_type_settings, reported_settings
-from contracts.cluster_settings import APPLICATION_CLIENTS, MAY_DIFFER, STORE, RecordedSetting
-from contracts.state_record import Authentication
 from edge.gateway.settings.config import GatewayConfig
+from sluicemq.configuration.cluster_settings import COMPARED, client_type_settings, reported_settings
+from sluicemq.contracts.cluster_settings import APPLICATION_CLIENTS, MAY_DIFFER, STORE, RecordedSetting
+from sluicemq.contracts.state_record import Authentication
 from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, SINK, FakeParts
 
 OTHER_VALUES = {

@@ -9,7 +9,7 @@ import pytest
 from admin.clients.errors import ConflictError
 from admin.cluster import downlinks, maintenance
 from admin.share_entities import ShareEntities
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.admin.cluster.fakes import ACTIVE, GATEWAY, FakeStates
 
 TOPICS = KafkaTopics()

@@ -6,8 +6,8 @@ import pytest
 
 from admin.cluster.formats import format_problem, old_components
 from admin.cluster.states import StateView
-from contracts.record_format import NEWEST_FORMAT, Sharing, newest_format
-from contracts.state_record import (
+from sluicemq.contracts.record_format import NEWEST_FORMAT, Sharing, newest_format
+from sluicemq.contracts.state_record import (
     ARCHIVE_SINK,
     EDGE,
     SESSION_SINK,

@@ -7,7 +7,7 @@ import pytest
 from admin.api.metrics import IntegrationWorkers
 from admin.cluster.integrations import integrations_of
 from admin.cluster.problems import problems
-from contracts.state_record import FailingCheck
+from sluicemq.contracts.state_record import FailingCheck
 from tests.admin.cluster.fakes import WEBHOOK, FakeParts
 
 

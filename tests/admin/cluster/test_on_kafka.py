@@ -14,13 +14,13 @@ from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import topic_administration
 from admin.stack.integrations import WORKER_ID, forget_removed
 from admin.stack.stack_kafka import StackKafka
-from contracts import session_census, state_record
-from contracts.consumer_groups import sessions_group
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import KafkaConnection
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts import session_census, state_record
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.admin.cluster.fakes import GATEWAY, ROUTER, WEBHOOK
 from tests.conftest import LiveKafka
 from tests.live.peers import eventually

@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 
 from admin.cluster.nodes import TablePartition
 from admin.cluster.receivers import LeftOut, Message, RouteTest, RoutingContext, route_test
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.route_table import routes_of, takes
-from contracts.subscription_record import SubscriptionRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.route_table import routes_of, takes
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 
 NAMES = KafkaTopics()
 AROUND = RoutingContext(

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from admin.cluster.overview import overview
-from contracts import state_record
+from sluicemq.contracts import state_record
 from sluicemq.formats.errors import RecordError
 from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, STANDBY, FakeStates
 

@@ -10,8 +10,8 @@ from admin.clients.follower import UNREACHABLE, UP
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.cluster.nodes import nodes_of
 from bench.relay import KafkaRelay
-from contracts.publish_record import PublishRecord
-from telemetry.health import Health
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.telemetry.health import Health
 from tests.live.peers import Peer, eventually, within
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]

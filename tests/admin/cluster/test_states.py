@@ -9,10 +9,10 @@ from admin.api.metrics import EdgeLinks
 from admin.cluster import states
 from admin.cluster.overview import overview
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
-from contracts import state_record
-from contracts.session_census import Census
-from contracts.state_record import Authentication, Latency, RouterSeen, unresponsive_after
-from kafkaio.batches import Batch
+from sluicemq.contracts import state_record
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.state_record import Authentication, Latency, RouterSeen, unresponsive_after
+from sluicemq.kafka_io.batches import Batch
 from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, FakeParts
 
 

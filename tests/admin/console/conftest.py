@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from admin.cli.administration import LISTENING
-from identity.database import Database, open_database
-from identity.roles import UserRole
-from identity.users import Users
+from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.users import Users
 from tests.browser import Visitor
 
 PASSWORD = "a-long-password"

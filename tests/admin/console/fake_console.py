@@ -17,17 +17,17 @@ from admin.cluster.kafka import Group
 from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.console.mount import mount_console
-from contracts import drain_record
-from contracts.client_activity import ClientActivity, Refusal, Traffic, Unacknowledged
-from contracts.client_drops import ClientDrops
-from contracts.historical_record import HistoricalRecord
-from contracts.hook_trial import HookCounts, TrialResult
-from contracts.publish_record import PublishRecord
-from contracts.session_event import APPLICATION, NEVER, Subscription
-from contracts.state_record import AdmissionState, FailingCheck, HookState, Latency, Rates
-from identity.database import open_database
-from stores.historical.store import StatisticsStore
-from stores.messages import ArrivedMessage
+from sluicemq.contracts import drain_record
+from sluicemq.contracts.client_activity import ClientActivity, Refusal, Traffic, Unacknowledged
+from sluicemq.contracts.client_drops import ClientDrops
+from sluicemq.contracts.historical_record import HistoricalRecord
+from sluicemq.contracts.hook_trial import HookCounts, TrialResult
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.session_event import APPLICATION, NEVER, Subscription
+from sluicemq.contracts.state_record import AdmissionState, FailingCheck, HookState, Latency, Rates
+from sluicemq.identity.database import open_database
+from sluicemq.stores.historical.store import StatisticsStore
+from sluicemq.stores.messages import ArrivedMessage
 from tests.admin.api.cluster import FakeCluster
 from tests.admin.cluster.fakes import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, WEBHOOK, FakeParts
 

@@ -5,7 +5,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 from tests.admin.console.conftest import Visit
 from tools.browser import TIMEOUT_MS
 

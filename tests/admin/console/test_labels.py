@@ -10,9 +10,9 @@ from admin.console.pages.providers import provider_state
 from admin.console.pages.route_test import _summary
 from admin.console.pages.subscriptions import _delivered
 from admin.console.rule_text import rules_cell
-from contracts.kafka_topics import KafkaTopics
-from contracts.subscription_record import SubscriptionRecord
-from telemetry.counters import Counters
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.subscription_record import SubscriptionRecord
+from sluicemq.telemetry.counters import Counters
 
 
 def test_truncated_groups_are_not_counted_as_clients():

@@ -4,11 +4,11 @@ import pytest
 from playwright.sync_api import expect
 
 from admin.console.navigation import MENU
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.imports.credentials_file import read_credentials
-from identity.roles import UserRole
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.imports.credentials_file import read_credentials
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import Console, Visit
 from tools.browser import TIMEOUT_MS
 

@@ -4,7 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from admin.console.pages.overview import REFRESH_SECONDS
-from identity.roles import UserRole
+from sluicemq.identity.roles import UserRole
 from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]

@@ -6,10 +6,10 @@ from importlib.metadata import version
 import pytest
 from playwright.sync_api import expect
 
-from identity.answers import Rules
-from identity.credentials import X509Credentials
-from identity.roles import UserRole
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import X509Credentials
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import PASSWORD, Console, Visit
 from tools.browser import TIMEOUT_MS
 

@@ -3,12 +3,12 @@
 import pytest
 from playwright.sync_api import expect
 
-from identity.answers import Rules
-from identity.blocked import BlockedClients
-from identity.credentials import X509Credentials
-from identity.roles import UserRole
-from identity.stored_credentials import StoredCredentials
-from identity.unauthorized import Unauthorized, UnauthorizedClients
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import X509Credentials
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.unauthorized import Unauthorized, UnauthorizedClients
 from tools.browser import TIMEOUT_MS
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]

@@ -9,16 +9,16 @@ import pytest
 
 from admin.stack.gateway import LISTENING, MqttAddress, gateway_part
 from admin.stack.ports import LOOPBACK, free_ports
-from contracts import state_record
 from coordinator.errors import DuplicateNodeError
 from coordinator.shares.dispatcher import Dispatcher
 from edge.mqtt.packets import Subscription
-from kafkaio.groups import stalls
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from sluicemq.kafka.errors import KafkaNotReadyError
-from telemetry.node import status_reporter
-from telemetry.node.observed import Observed
+from sluicemq.contracts import state_record
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.groups import stalls
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.telemetry.node import status_reporter
+from sluicemq.telemetry.node.observed import Observed
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
 from tests.live.raw import raw_connection
@@ -28,17 +28,17 @@ pytestmark = pytest.mark.system
 _RUN = """
 import sys
 from unittest.mock import Mock
-import kafkaio.appender, kafkaio.reader
+import sluicemq.kafka_io.appender, sluicemq.kafka_io.reader
 from edge.gateway.settings.config import GatewayConfig
 from admin.node.server import run
-from kafkaio import KafkaError, KafkaException, Producer
+from sluicemq.kafka_io import KafkaError, KafkaException, Producer
 
 fail = Mock(side_effect=KafkaException(KafkaError(KafkaError._FATAL, "injected", fatal=True)))
 if sys.argv[3] == "reader":
-    kafkaio.reader.poll_batch = fail
+    sluicemq.kafka_io.reader.poll_batch = fail
 else:
     broken = type("Broken", (Producer,), {"poll": fail, "flush": fail})
-    kafkaio.appender.new_producer = lambda *_, **__: broken({"bootstrap.servers": sys.argv[1]})
+    sluicemq.kafka_io.appender.new_producer = lambda *_, **__: broken({"bootstrap.servers": sys.argv[1]})
 run(GatewayConfig(node="gw1", kafka=sys.argv[1], topic_prefix=sys.argv[2], port=0))
 """
 

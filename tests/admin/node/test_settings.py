@@ -6,14 +6,14 @@ import pytest
 
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from bench.relay import KafkaRelay
-from contracts.cluster_settings import KEY_PREFIX
 from edge.gateway.errors import GatewayError
-from kafkaio.agreement import Agreement
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.settings_log import SettingsLog
-from kafkaio.writing import Writer
-from sluicemq.kafka.errors import SettingsConflictError
+from sluicemq.contracts.cluster_settings import KEY_PREFIX
+from sluicemq.kafka_config.errors import SettingsConflictError
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.writing import Writer
 from tests.edge.gateway.delivery.applications.test_on_kafka import application as session
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually

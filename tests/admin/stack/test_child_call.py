@@ -10,8 +10,8 @@ import pytest
 from admin.errors import AdminError
 from admin.stack.administration import administration_at
 from admin.stack.child_call import call_in_child
-from identity.database import open_database
-from identity.users import Users
+from sluicemq.identity.database import open_database
+from sluicemq.identity.users import Users
 
 pytestmark = pytest.mark.integration
 

@@ -9,15 +9,15 @@ import pytest
 from admin.errors import AdminError
 from admin.stack.data_folder import DataFolder
 from admin.stack.disk_space import make_room
-from contracts.topic_overrides import TopicOverrides
-from telemetry.disk_reserve import DiskReserve
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.telemetry.disk_reserve import DiskReserve
 
 Usage = namedtuple("Usage", "total used free")
 
 
 @pytest.fixture
 def set_free(monkeypatch):
-    monkeypatch.setattr("telemetry.disk_reserve._FRESH_SECONDS", 0)
+    monkeypatch.setattr("sluicemq.telemetry.disk_reserve._FRESH_SECONDS", 0)
     monkeypatch.setattr("admin.stack.disk_space.BALLAST_BYTES", 1 << 20)
     return lambda mib: monkeypatch.setattr(shutil, "disk_usage", lambda _: Usage(1_000 << 20, 0, mib << 20))
 

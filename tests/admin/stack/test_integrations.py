@@ -9,7 +9,7 @@ from admin.stack.data_folder import DataFolder
 from admin.stack.embedded import StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress
 from admin.stack.integrations import StackIntegrations
-from configuration.errors import ConfigurationError
+from sluicemq.configuration.errors import ConfigurationError
 
 WEBHOOK = '[webhook.alarms]\nfilters = "a/#"\nurl = "https://127.0.0.1/in"\n'
 GATEWAYS = [MqttAddress("gw1", "0.0.0.0", 1), MqttAddress("edge1", "127.0.0.2", 2)]  # noqa: S104

@@ -11,7 +11,7 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.router import router_part
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.router_stats import STANDBY, RouterStats
-from telemetry.server import serving
+from sluicemq.telemetry.server import serving
 
 
 def test_the_active_router_is_found_and_stopped_last(tmp_path):

@@ -14,11 +14,11 @@ from admin.stack.data_folder import locked_data_folder
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.jars import delta_jars
 from admin.stack.sink import Sinks, sink_part
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.archive import ArchiveFormat
-from stores import open_store
-from stores.historical import StatisticsStore
-from stores.messages import MessageRange, MessageStore
+from sluicemq.stores import open_store
+from sluicemq.stores.historical import StatisticsStore
+from sluicemq.stores.messages import MessageRange, MessageStore
 from tests.sinks.log import Log
 
 pytestmark = pytest.mark.integration

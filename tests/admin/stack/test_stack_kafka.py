@@ -10,10 +10,10 @@ from admin.stack.data_folder import DataFolder
 from admin.stack.embedded import StackOptions, embedded_stack
 from admin.stack.stack_kafka import StackKafka, bind_data_folder
 from admin.stack.supervisor import Part
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import KafkaConnection
-from sluicemq.kafka.security import PasswordLogin
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_config.security import PasswordLogin
+from sluicemq.kafka_io import KafkaConnection
 from tests.admin.topic_states import as_first_released, wait_for_setting, wait_until
 
 

@@ -56,7 +56,7 @@ def test_a_new_wheel_replaces_the_old_one(wheel: Path, tmp_path: Path) -> None:
         "import sinks.daemon as used",
         # Alembic needs its migration scripts as files.
         "import stores as used; used.open_store('sqlite:///store.db').close()",
-        "import stores.redis as used",
+        "import sluicemq.stores.redis as used",
     ],
 )
 def test_packages_import_from_the_wheel(wheel: Path, tmp_path: Path, program: str) -> None:

@@ -3,10 +3,10 @@
 from collections import Counter
 
 from bench.benches.offline import records
-from contracts.partitioner import partition_of
-from contracts.persisted_log import Repeats
-from contracts.persisted_record import Message, decode
-from contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.contracts.persisted_record import Message, decode
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 
 
 def test_each_session_gets_its_messages_once() -> None:

@@ -6,8 +6,8 @@ from bench.chaos.drop_counts import Totals
 from bench.chaos.history import EDGE, GATEWAY, OVERFLOWED, ROUTER, STORE, DropCounts, PresenceArrival
 from bench.chaos.verdict import judge
 from bench.chaos.verdict.excuses import Excuse
-from contracts.presence_record import NODE_LOST, PresenceChange
-from contracts.state_record import GatewayState, RouterState, SinkState
+from sluicemq.contracts.presence_record import NODE_LOST, PresenceChange
+from sluicemq.contracts.state_record import GatewayState, RouterState, SinkState
 from tests.bench.chaos.steady_traffic import EVERYTHING, GROUP, Traffic
 
 

@@ -29,7 +29,7 @@ from bench.chaos.history import (
 )
 from bench.chaos.report import read_history, write_history
 from bench.chaos.verdict import Guarantee, judge
-from contracts.presence_record import PresenceChange
+from sluicemq.contracts.presence_record import PresenceChange
 from sluicemq.formats import system_topics
 
 ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, PRESENCE, BACKUP, *_ = (

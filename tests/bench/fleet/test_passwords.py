@@ -5,10 +5,10 @@ from unittest.mock import Mock
 import pytest
 
 from bench.fleet.passwords import hashes_of, password_of
-from identity import basic
-from identity.answers import Failure, Success
-from identity.credentials import BasicCredentials
-from identity.passwords import check_hash
+from sluicemq.identity import basic
+from sluicemq.identity.answers import Failure, Success
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.passwords import check_hash
 
 
 @pytest.mark.parametrize("algorithm", ["bcrypt", "pbkdf2"])

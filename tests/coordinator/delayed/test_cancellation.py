@@ -9,12 +9,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from admin.clients.delayed import DelayedMessages, Outcome
-from contracts.delayed_record import due_header, encode_cancellation, encode_key
-from contracts.kafka_topics import KafkaTopics
 from coordinator.delayed import scheduler
-from kafkaio.batches import last_per_key
-from kafkaio.groups.role import GroupBatch
-from telemetry.counters import Counters
+from sluicemq.contracts.delayed_record import due_header, encode_cancellation, encode_key
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.batches import last_per_key
+from sluicemq.kafka_io.groups.role import GroupBatch
+from sluicemq.telemetry.counters import Counters
 from tests.seeds import examples
 
 TOPICS = KafkaTopics()

@@ -7,14 +7,14 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Message, Producer, TopicPartition
 
-from contracts import delayed_record, publish_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
-from contracts.session_event import InboundExchange
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from kafkaio.clients import new_consumer
-from kafkaio.records import position_of, record_headers
+from sluicemq.contracts import delayed_record, publish_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.session_event import InboundExchange
+from sluicemq.kafka_io.clients import new_consumer
+from sluicemq.kafka_io.records import position_of, record_headers
 from tests.coordinator.publishing.test_batch_publisher import search
 from tests.live.peers import Peer, eventually
 from tests.nodes import Cluster, Starting

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from stores import open_store
+from sluicemq.stores import open_store
 from tests.coordinator.forwarding.harness import Edge, World, run_inline
 
 

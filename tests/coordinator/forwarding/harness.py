@@ -7,13 +7,6 @@ from types import SimpleNamespace
 
 from confluent_kafka import Message
 
-from contracts import persisted_record
-from contracts.attachment_record import AttachmentRecord
-from contracts.kafka_topics import KafkaTopics
-from contracts.link import messages
-from contracts.link.port import Log, Result
-from contracts.persisted_log import PartitionFold, Position, Repeats
-from contracts.record_format import Sharing
 from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.cursor import PersistedLogCursor, decode_record
 from coordinator.forwarding.outlets import Outlets
@@ -28,8 +21,15 @@ from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec
-from kafkaio.recipient_lists import Acknowledgement, RecipientLists
-from telemetry.counters import Counters
+from sluicemq.contracts import persisted_record
+from sluicemq.contracts.attachment_record import AttachmentRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.port import Log, Result
+from sluicemq.contracts.persisted_log import PartitionFold, Position, Repeats
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.kafka_io.recipient_lists import Acknowledgement, RecipientLists
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 from tests.links import FakeLink
 

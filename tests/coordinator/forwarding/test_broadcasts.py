@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from contracts.record_format import Sharing
 from edge.gateway.delivery.devices import turns
-from kafkaio.recipient_lists import RecipientLists
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.kafka_io.recipient_lists import RecipientLists
 from tests.coordinator.forwarding import harness
 from tests.coordinator.forwarding.harness import Edge
 from tests.coordinator.forwarding.test_memory import connect, read

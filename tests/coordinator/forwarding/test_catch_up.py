@@ -8,10 +8,10 @@ from unittest.mock import Mock
 import pytest
 
 from coordinator.forwarding.group import ForwarderRole
-from kafkaio import KafkaException
-from stores import open_store
-from stores.errors import StoreUnavailableError
-from stores.port import Limits
+from sluicemq.kafka_io import KafkaException
+from sluicemq.stores import open_store
+from sluicemq.stores.errors import StoreUnavailableError
+from sluicemq.stores.port import Limits
 from tests.coordinator.forwarding.harness import TOPICS, Edge
 
 

@@ -5,15 +5,15 @@ import random
 
 import pytest
 
-from contracts.link import messages
-from contracts.link.forwarding import Frame, StreamRequest
-from contracts.link.port import FENCED, Log
-from contracts.persisted_record import EventKind, packet_id
 from coordinator.forwarding.backlog import Backlog, Room
 from coordinator.forwarding.partition import STREAM_TIMEOUT
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import PubComp, PubRec, PubRel
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.forwarding import Frame, StreamRequest
+from sluicemq.contracts.link.port import FENCED, Log
+from sluicemq.contracts.persisted_record import EventKind, packet_id
 from tests.coordinator.forwarding.harness import TOPICS, Edge
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.test_gate import Counted
@@ -251,7 +251,7 @@ async def test_a_negative_source_offset_is_skipped(world, edge):
 async def test_a_damaged_stored_message_is_skipped(world, edge, monkeypatch, damaged):
     world.route(1)
     with monkeypatch.context() as patch:
-        patch.setattr("stores.stored_headers.encode", lambda _: damaged)
+        patch.setattr("sluicemq.stores.stored_headers.encode", lambda _: damaged)
         world.sink()
     expected = world.route(3)
     await edge.connect()

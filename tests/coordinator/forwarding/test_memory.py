@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from contracts.read_ahead import RESERVED_BYTES
 from edge.mqtt.states import State
-from stores import Limits, open_store
+from sluicemq.contracts.read_ahead import RESERVED_BYTES
+from sluicemq.stores import Limits, open_store
 from tests.coordinator.forwarding.harness import Edge
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.seeds import seeds

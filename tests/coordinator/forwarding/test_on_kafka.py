@@ -6,13 +6,13 @@ from itertools import count
 
 import pytest
 
-from contracts.partitioner import partition_of
-from contracts.persisted_log import PartitionBatch, Position, Repeats
 from coordinator.forwarding import writer
 from edge.mqtt.properties import Properties
-from kafkaio.clients import new_admin, new_producer
-from sluicemq.kafka.errors import OffsetsRewoundError
-from stores import open_store
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_log import PartitionBatch, Position, Repeats
+from sluicemq.kafka_config.errors import OffsetsRewoundError
+from sluicemq.kafka_io.clients import new_admin, new_producer
+from sluicemq.stores import open_store
 from tests.coordinator.sessions.test_fencing_on_kafka import HoldingRelay, InspectedSocket
 from tests.edge.gateway.delivery.applications.test_on_kafka import Application
 from tests.edge.gateway.delivery.applications.test_on_kafka import application as session

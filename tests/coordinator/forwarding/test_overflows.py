@@ -6,14 +6,14 @@ from random import Random
 
 import pytest
 
-from contracts.persisted_record import EventKind
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish, PubRel
-from stores import Limits, open_store
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.stores import Limits, open_store
 from tests.coordinator.forwarding.harness import TOPICS, Edge
 from tests.coordinator.shares.test_dispatch import message
-from tests.stores.servers import running
+from tests.sluicemq.stores.servers import running
 
 LIMIT = 6
 LIMITS = (16, 1, 16, 16, 6, 16)

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from contracts import persisted_record, probe_record
-from contracts.persisted_log import PartitionFold, Position
-from contracts.persisted_record import EventKind, Message
 from coordinator.forwarding.ranges import OffsetRangeReader
-from kafkaio.clients import new_producer
+from sluicemq.contracts import persisted_record, probe_record
+from sluicemq.contracts.persisted_log import PartitionFold, Position
+from sluicemq.contracts.persisted_record import EventKind, Message
+from sluicemq.kafka_io.clients import new_producer
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.nodes import Cluster
 

@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from contracts.persisted_record import decode
 from coordinator.forwarding.recent_records import RecentRecords
+from sluicemq.contracts.persisted_record import decode
 from tests.coordinator.forwarding.harness import Edge
 from tests.seeds import seeds
 

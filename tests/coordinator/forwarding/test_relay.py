@@ -3,8 +3,8 @@
 from types import SimpleNamespace
 from unittest.mock import Mock
 
-from contracts.link.forwarding import StreamRequest
 from coordinator.forwarding.relay import Relay
+from sluicemq.contracts.link.forwarding import StreamRequest
 from tests.coordinator.forwarding.harness import TOPICS
 
 

@@ -9,7 +9,7 @@ import pytest
 from coordinator.intake import consumers
 from coordinator.intake.reader import SourceReader
 from coordinator.intake.sources import Source
-from tests.kafkaio.mock_cluster import MockCluster
+from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 
 pytestmark = pytest.mark.integration
 

@@ -5,10 +5,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.link.leases import EdgeRecord
 from coordinator.intake import service
 from coordinator.intake.sources import Uplink
-from kafkaio import KafkaError, KafkaException
+from sluicemq.contracts.link.leases import EdgeRecord
+from sluicemq.kafka_io import KafkaError, KafkaException
 
 
 @pytest.mark.parametrize(("outage", "backlog", "expected"), [(0, 0, 62), (58, 0, 102), (0, 130, 182)])

@@ -3,14 +3,14 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.hooked_record import PUBLISH, RETAIN, SETTLE, Notice
-from contracts.link.port import InboundMessage, Result
-from contracts.probe_record import PROBE_KEY
-from contracts.routed_record import MAX_RULES, ROUTED_HEADERS, RULE_STRIDE, RULES, encode_id
 from coordinator.intake.hooked import HookedSource
 from coordinator.intake.sources import Effects
 from coordinator.publishing.records import Prepared
-from kafkaio import Message
+from sluicemq.contracts.hooked_record import PUBLISH, RETAIN, SETTLE, Notice
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.probe_record import PROBE_KEY
+from sluicemq.contracts.routed_record import MAX_RULES, ROUTED_HEADERS, RULE_STRIDE, RULES, encode_id
+from sluicemq.kafka_io import Message
 
 
 def source(metadata=""):

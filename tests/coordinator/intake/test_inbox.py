@@ -3,13 +3,13 @@
 import pytest
 from confluent_kafka import Producer
 
-from contracts import publish_record
-from contracts.publish_record import RouteHit
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.transactions import Transaction
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.publish_record import RouteHit
 from sluicemq.formats.message_table import PROBE_KEY
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.transactions import Transaction
 from tests.live.peers import TIMEOUT, Peer, eventually
 
 pytestmark = [pytest.mark.integration, pytest.mark.simulated]

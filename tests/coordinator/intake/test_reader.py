@@ -7,13 +7,13 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Message
 
-from contracts.link.envelope import PUBLISH, Envelope
-from contracts.link.leases import EdgeRecord, Heartbeat
 from coordinator.intake import consumers
 from coordinator.intake import reader as module
 from coordinator.intake.reader import SourceReader
 from coordinator.intake.sources import Uplink
-from kafkaio.batches import Batch
+from sluicemq.contracts.link.envelope import PUBLISH, Envelope
+from sluicemq.contracts.link.leases import EdgeRecord, Heartbeat
+from sluicemq.kafka_io.batches import Batch
 
 HEARTBEAT = Heartbeat.__name__
 

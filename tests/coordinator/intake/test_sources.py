@@ -2,9 +2,12 @@
 
 import pytest
 
-from contracts import persisted_record, publish_record, session_event, subscription_record
-from contracts.link.envelope import wrap
-from contracts.link.leases import (
+from coordinator.intake.sources import MAX_FENCED, Effects, Uplink
+from coordinator.publishing.records import Prepared
+from edge.gateway.link.uplink import UplinkWriter
+from sluicemq.contracts import persisted_record, publish_record, session_event, subscription_record
+from sluicemq.contracts.link.envelope import wrap
+from sluicemq.contracts.link.leases import (
     DescribeCluster,
     EdgeRecord,
     Fence,
@@ -14,12 +17,9 @@ from contracts.link.leases import (
     Leave,
     Serving,
 )
-from contracts.link.port import FENCED, InboundMessage, Log, Result
-from contracts.session_event import CommandGiven, ConnectionEnded
-from coordinator.intake.sources import MAX_FENCED, Effects, Uplink
-from coordinator.publishing.records import Prepared
-from edge.gateway.link.uplink import UplinkWriter
-from kafkaio import Message
+from sluicemq.contracts.link.port import FENCED, InboundMessage, Log, Result
+from sluicemq.contracts.session_event import CommandGiven, ConnectionEnded
+from sluicemq.kafka_io import Message
 
 OWN_KEY = subscription_record.encode_key("c", "own")
 

@@ -7,15 +7,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts import state_record
-from contracts.link.port import Result
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView
-from contracts.state_record import COORDINATOR, EDGE, GatewayState
 from coordinator.monitoring.broker_topics import BrokerTopics
 from coordinator.monitoring.broker_values import BrokerValues, Sums
-from kafkaio.batches import Batch
+from sluicemq.contracts import state_record
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.contracts.state_record import COORDINATOR, EDGE, GatewayState
+from sluicemq.kafka_io.batches import Batch
 
 GW1 = GatewayState(
     "gw1", 0, 5.0, "a", 0, connections=2, subscriptions=3, sessions=4, counters={"publishes": 7}

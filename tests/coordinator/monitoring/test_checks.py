@@ -5,9 +5,9 @@ from contextlib import closing
 import pytest
 
 from coordinator.monitoring.checks import STALLED_SECONDS, KafkaCheck, StoreCheck
-from kafkaio import KafkaConnection, topic_cache
-from kafkaio.topic_cache import TopicCache
-from tests.kafkaio.mock_cluster import MockCluster
+from sluicemq.kafka_io import KafkaConnection, topic_cache
+from sluicemq.kafka_io.topic_cache import TopicCache
+from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 
 
 def test_the_kafka_check_fails_when_writes_stall() -> None:

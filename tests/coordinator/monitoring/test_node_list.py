@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from contracts.link.port import Result
 from coordinator.monitoring.node_list import NodeList
 from coordinator.services import Services
+from sluicemq.contracts.link.port import Result
 from tests.links import FakeLink
 from tests.live.peers import eventually
 

@@ -3,10 +3,10 @@
 import time
 from types import SimpleNamespace
 
-from contracts.probe_record import ProbeAnswer
-from contracts.state_record import RouterSeen
 from coordinator.monitoring.router_status import UNRESPONSIVE_SECONDS, router_failure, seen
 from coordinator.publishing.router_view import RouterView
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.contracts.state_record import RouterSeen
 
 
 def test_an_unresponsive_router():

@@ -7,28 +7,28 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Message, Producer
 
-from contracts import delayed_record, publish_record, retained_record, session_event
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.port import InboundMessage
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
-from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
-from contracts.record_format import Sharing
-from contracts.retained_record import subscriptions_header
-from contracts.retained_view import RetainedView
-from contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from kafkaio.clients import new_transactional_producer
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of, record_headers
-from kafkaio.transactions import Transaction
-from telemetry.counters import Counters
+from sluicemq.contracts import delayed_record, publish_record, retained_record, session_event
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
+from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.retained_record import subscriptions_header
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
+from sluicemq.kafka_io.clients import new_transactional_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.kafka_io.transactions import Transaction
+from sluicemq.telemetry.counters import Counters
 from tests.nodes import Cluster
 
 pytestmark = pytest.mark.integration

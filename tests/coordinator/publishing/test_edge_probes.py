@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 from confluent_kafka import KafkaError
 
-from contracts.link.publishing import AwaitRouter
 from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.services import Services
 from edge.gateway.publish.pipeline import Probes
+from sluicemq.contracts.link.publishing import AwaitRouter
 from tests.edge.gateway.publish.harness import FakeKafka
 from tests.links import FakeLink
 from tests.live.peers import eventually

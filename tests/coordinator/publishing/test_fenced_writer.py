@@ -6,17 +6,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.link.port import FENCED
-from contracts.session_event import DisconnectWanted, encode_disconnect
 from coordinator.fencing import node_transactional_id
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.node_transactions import NodeTransactions, Record
 from coordinator.publishing.records import Prepared
-from kafkaio.clients import new_producer
-from kafkaio.topics import create_topics
-from kafkaio.transactions import fencing_producer, transaction
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.link.port import FENCED
+from sluicemq.contracts.session_event import DisconnectWanted, encode_disconnect
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.kafka_io.transactions import fencing_producer, transaction
 from tests.coordinator.publishing.test_batch_publisher import batch_publisher, publication, records
 from tests.live.peers import within
 

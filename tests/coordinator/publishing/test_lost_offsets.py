@@ -8,21 +8,21 @@ import pytest
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from contracts import state_record
-from contracts.kafka_topics import KafkaTopics
 from coordinator.publishing.lost_offsets import check_offsets
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio import KafkaError
-from kafkaio.appender import Appender
-from kafkaio.clients import new_admin
-from kafkaio.topics import create_topics
-from sluicemq.kafka.errors import OffsetsRewoundError
-from sluicemq.kafka.timeouts import RoundTrip
-from tests.kafkaio.mock_cluster import MockCluster
+from sluicemq.contracts import state_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import OffsetsRewoundError
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import KafkaError
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.clients import new_admin
+from sluicemq.kafka_io.topics import create_topics
 from tests.live.peers import Peer, eventually
+from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 
 pytestmark = pytest.mark.integration
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from contracts.publish_record import decode_routes
-from contracts.route_table import DEVICE
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import RouteWaits
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.publish_record import decode_routes
+from sluicemq.contracts.route_table import DEVICE
 from tests.edge.gateway.publish.harness import FakeConnection, Setting
 from tests.live.peers import eventually
 

@@ -4,12 +4,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.probe_record import ProbeAnswer
-from contracts.route_table import DEVICE
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.contracts.route_table import DEVICE
+from sluicemq.kafka_config.timeouts import RoundTrip
 
 
 def fits(routes):

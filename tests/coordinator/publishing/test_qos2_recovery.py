@@ -6,10 +6,10 @@ import threading
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-from contracts.link.publishing import RecoverExchanges
-from contracts.session_event import InboundExchange
 from coordinator.publishing.qos2_recovery import Qos2Recovery
 from coordinator.services import Services
+from sluicemq.contracts.link.publishing import RecoverExchanges
+from sluicemq.contracts.session_event import InboundExchange
 from tests.links import FakeLink
 
 TIMEOUT = 120.0

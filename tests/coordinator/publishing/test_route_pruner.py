@@ -7,14 +7,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.persisted_log import Repeats
-from contracts.probe_record import ProbeAnswer
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from kafkaio import KafkaError, Message
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import KafkaError, Message
 from tests.live.peers import eventually
 from tests.seeds import seeds
 

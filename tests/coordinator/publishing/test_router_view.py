@@ -1,8 +1,8 @@
 """What the answers to probes prove, and what they do not."""
 
-from contracts.probe_record import ProbeAnswer
 from coordinator.publishing import router_view
 from coordinator.publishing.router_view import RouterView
+from sluicemq.contracts.probe_record import ProbeAnswer
 
 
 def answer(sequence: int, source: int, table: int, version: int, generation: int = 0) -> ProbeAnswer:

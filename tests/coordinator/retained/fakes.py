@@ -4,17 +4,17 @@ import asyncio
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from configuration.sections.node import CoordinatorSection
-from contracts import retained_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.tenant_record import TenantRecords
 from coordinator.retained import ordered_copies, service
 from coordinator.services import Services
-from kafkaio import Message
-from telemetry.counters import Counters
+from sluicemq.configuration.sections.node import CoordinatorSection
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.tenant_record import TenantRecords
+from sluicemq.kafka_io import Message
+from sluicemq.telemetry.counters import Counters
 
 
 async def settle():

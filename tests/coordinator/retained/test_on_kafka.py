@@ -9,21 +9,21 @@ from types import SimpleNamespace
 import pytest
 from confluent_kafka import Message, TopicPartition
 
-from configuration.sections.node import CoordinatorSection
-from contracts import publish_record, retained_record
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
-from contracts.partitioner import partition_of
-from contracts.publish_record import MessageProperties, PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.tenant_record import TenantRecords
 from coordinator.retained import repairs
 from coordinator.retained.service import RetainedService
 from coordinator.services import Services
-from kafkaio.appender import Appender
-from kafkaio.clients import new_consumer, new_producer
-from kafkaio.records import record_headers
-from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
-from telemetry.counters import Counters
+from sluicemq.configuration.sections.node import CoordinatorSection
+from sluicemq.contracts import publish_record, retained_record
+from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.tenant_record import TenantRecords
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.clients import new_consumer, new_producer
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.shared_reader import STATE_SETTINGS, SharedReader
+from sluicemq.telemetry.counters import Counters
 from tests.live.peers import eventually
 from tests.nodes import PARTITIONS, Cluster
 

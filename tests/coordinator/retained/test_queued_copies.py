@@ -2,11 +2,11 @@
 
 import pytest
 
-from contracts.link.retained import CancelRetainedRead, ReadRetained, RetainedFilter
-from contracts.publish_record import MessageProperties
-from contracts.retained_record import COPIES
-from contracts.routed_record import decode_route
 from coordinator.retained import queued_copies
+from sluicemq.contracts.link.retained import CancelRetainedRead, ReadRetained, RetainedFilter
+from sluicemq.contracts.publish_record import MessageProperties
+from sluicemq.contracts.retained_record import COPIES
+from sluicemq.contracts.routed_record import decode_route
 from tests.coordinator.retained.fakes import FakeCoordinator, settle
 from tests.links import FakeLink
 

@@ -7,13 +7,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts import publish_record
-from contracts.link.port import InboundMessage
-from contracts.publish_record import MessageProperties, PublishRecord, encode_headers
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView
 from coordinator.retained.quota import RetainedQuota
-from telemetry.counters import Counters
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.link.port import InboundMessage
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, encode_headers
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.telemetry.counters import Counters
 
 
 class Log:

@@ -4,9 +4,9 @@ from functools import partial
 
 import pytest
 
-from contracts.link.retained import RetainedFilter
 from coordinator.retained import recent_subscriptions
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
+from sluicemq.contracts.link.retained import RetainedFilter
 
 
 def watching(positions):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.publish_record import MessageProperties
-from contracts.wall_clock import epoch_ms
 from coordinator.retained import repairs
+from sluicemq.contracts.publish_record import MessageProperties
+from sluicemq.contracts.wall_clock import epoch_ms
 from tests.coordinator.retained.fakes import FakeCoordinator, settle
 from tests.links import FakeLink
 from tests.live.peers import eventually

@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
 from coordinator.retained.routed_barrier import RoutedBarrier, Waiter
-from kafkaio.clients import new_producer
-from kafkaio.drain_barrier import DrainBarrier
-from tests.kafkaio.test_drain_barrier import answering
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.drain_barrier import DrainBarrier
+from tests.sluicemq.kafka_io.test_drain_barrier import answering
 
 
 @pytest.mark.integration

@@ -12,13 +12,13 @@ from admin.clients.administered import AdministeredClients, open_clients
 from admin.clients.errors import ConflictError, NotFoundError
 from admin.clients.follower import UP
 from admin.stack.gateway import MqttAddress
-from contracts.publish_record import PublishRecord
-from contracts.session_event import Subscription
-from contracts.session_record import OFFLINE, SessionRecord
 from edge.client import Client
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.session_record import OFFLINE, SessionRecord
 
 if TYPE_CHECKING:
     from tests.nodes import Cluster, Starting

@@ -1,8 +1,8 @@
 """Large answers come in several records, and lose nothing."""
 
-from contracts.session_event import Granted, InboundExchange, Rejected, Subscription, encode
-from contracts.session_subscriptions import portions_of
 from coordinator.sessions.transactions import parts_of
+from sluicemq.contracts.session_event import Granted, InboundExchange, Rejected, Subscription, encode
+from sluicemq.contracts.session_subscriptions import portions_of
 
 
 def test_a_small_answer_is_one_record() -> None:

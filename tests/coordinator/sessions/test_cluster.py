@@ -14,9 +14,6 @@ from confluent_kafka import Consumer, Message, TopicPartition
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from bench.relay import KafkaRelay
-from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
-from contracts.session_event import ConnectRequested, SessionEvent, WillBegun
-from contracts.will_record import Will as WillRecord
 from coordinator.sessions.will_publications import WillPublications
 from edge.client import Client, ConnectionLostError
 from edge.gateway.connections.session_events import SessionEvents
@@ -24,9 +21,12 @@ from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.offsets import first_ends
-from kafkaio.records import record_headers
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
+from sluicemq.contracts.session_event import ConnectRequested, SessionEvent, WillBegun
+from sluicemq.contracts.will_record import Will as WillRecord
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io.offsets import first_ends
+from sluicemq.kafka_io.records import record_headers
 from tests.live.peers import eventually
 from tests.nodes import Cluster, SharedGateways, Starting
 

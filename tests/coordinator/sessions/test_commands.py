@@ -2,8 +2,10 @@
 
 import pytest
 
-from contracts.command_answer import DONE, CommandAnswer
-from contracts.session_event import (
+from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
+from coordinator.sessions.ownership import Ownership
+from sluicemq.contracts.command_answer import DONE, CommandAnswer
+from sluicemq.contracts.session_event import (
     ADMINISTRATIVE_ACTION,
     CHANGE,
     CLEAR,
@@ -14,8 +16,6 @@ from contracts.session_event import (
     SessionEvent,
     Subscription,
 )
-from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
-from coordinator.sessions.ownership import Ownership
 from tests.coordinator.sessions.test_ownership import (
     ID,
     app,

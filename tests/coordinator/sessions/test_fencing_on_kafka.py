@@ -6,11 +6,11 @@ import threading
 import pytest
 
 from bench.relay import KafkaRelay, _ClientSocket
-from contracts.link.port import Log
 from coordinator.sessions.membership import AbsenceTracker
 from edge.client import Client, new_session
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.contracts.link.port import Log
 from tests.coordinator.publishing.test_batch_publisher import records
 from tests.coordinator.sessions.test_cluster import Durable, join, present
 from tests.live.peers import eventually, within

@@ -1,7 +1,7 @@
 """Counting sessions for the quotas, and state that must not grow with reconnects."""
 
-from contracts.session_census import Census
 from coordinator.sessions.counts import SessionCounts
+from sluicemq.contracts.session_census import Census
 from tests.coordinator.sessions.test_ownership import ID, left, run, said, willing
 
 

@@ -5,11 +5,11 @@ from itertools import product
 
 import pytest
 
-from contracts.session_event import DEVICE, ConnectionEnded, ConnectRequested, Rejected
 from coordinator.sessions.effects import Answer
 from coordinator.sessions.ownership import Ownership
-from kafkaio.broker_clocks import Reading
-from kafkaio.clock_vote import TOLERANCE_MS, confirmed_clock
+from sluicemq.contracts.session_event import DEVICE, ConnectionEnded, ConnectRequested, Rejected
+from sluicemq.kafka_io.broker_clocks import Reading
+from sluicemq.kafka_io.clock_vote import TOLERANCE_MS, confirmed_clock
 
 
 def connect(node, at_ms, **fields):

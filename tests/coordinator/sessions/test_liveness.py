@@ -5,16 +5,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link import messages
-from contracts.link.envelope import read_envelope
-from contracts.link.leases import EdgeRecord, Fence, encode_edge
 from coordinator.errors import DuplicateNodeError
 from coordinator.sessions import fences, leases, liveness
 from coordinator.sessions.node_id import check_not_leased
-from kafkaio import Message
-from kafkaio.batches import Batch
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.envelope import read_envelope
+from sluicemq.contracts.link.leases import EdgeRecord, Fence, encode_edge
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import Batch
 from tests.coordinator.sessions.test_membership import ME, OTHER, group
 
 EDGE = ("edge1", "e")

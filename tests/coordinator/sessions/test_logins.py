@@ -4,10 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from contracts import session_record
-from contracts.login import NO_LOGIN, Login, RefusedLogin
-from contracts.session_event import HAND_OVER, CommandGiven, LoginChecked, LoginCheckRequested, Rejected
 from coordinator.sessions.effects import Answer, Store
+from sluicemq.contracts import session_record
+from sluicemq.contracts.login import NO_LOGIN, Login, RefusedLogin
+from sluicemq.contracts.session_event import (
+    HAND_OVER,
+    CommandGiven,
+    LoginChecked,
+    LoginCheckRequested,
+    Rejected,
+)
 from tests.coordinator.sessions.test_ownership import ID, connect, ended, run, subscribed
 
 ANN, BOB, CAT = Login("basic:ann"), Login("basic:bob"), Login("jwt:cat")

@@ -6,13 +6,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.consumer_groups import sessions_group
 from coordinator.errors import DuplicateNodeError
 from coordinator.sessions import node_id
 from coordinator.sessions.membership import RECOVERY, AbsenceTracker
-from kafkaio.groups.members import GroupMembers
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io.groups.members import GroupMembers
 
 ME, OTHER, AGAIN = ("gw1", "a"), ("gw2", "b"), ("gw2", "c")
 

@@ -5,8 +5,24 @@ from dataclasses import replace
 
 import pytest
 
-from contracts.application_progress import Progress
-from contracts.session_event import (
+from coordinator.sessions.effects import (
+    Answer,
+    Clear,
+    Disconnect,
+    Effect,
+    PublishWill,
+    RemoveTopic,
+    Reply,
+    Store,
+    StoreRemoval,
+    Subscribe,
+    Unsubscribe,
+    without_superseded,
+)
+from coordinator.sessions.ownership import MOST_WILL_BYTES, Ownership
+from coordinator.sessions.returns.state import Portion
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.session_event import (
     APPLICATION,
     DEVICE,
     NEVER,
@@ -25,24 +41,8 @@ from contracts.session_event import (
     Unsubscribed,
     WillBegun,
 )
-from contracts.session_record import LINGERING, PendingReturn, StoredWill, WillPart, decode_key
-from contracts.will_record import Will
-from coordinator.sessions.effects import (
-    Answer,
-    Clear,
-    Disconnect,
-    Effect,
-    PublishWill,
-    RemoveTopic,
-    Reply,
-    Store,
-    StoreRemoval,
-    Subscribe,
-    Unsubscribe,
-    without_superseded,
-)
-from coordinator.sessions.ownership import MOST_WILL_BYTES, Ownership
-from coordinator.sessions.returns.state import Portion
+from sluicemq.contracts.session_record import LINGERING, PendingReturn, StoredWill, WillPart, decode_key
+from sluicemq.contracts.will_record import Will
 
 ID = "id"
 

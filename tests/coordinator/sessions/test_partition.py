@@ -6,10 +6,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts import session_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
-from contracts.session_event import (
+from coordinator.sessions.effects import Answer, Disconnect, Store, Subscribe, Unsubscribe
+from coordinator.sessions.losses import Loss
+from coordinator.sessions.ownership import Ownership
+from coordinator.sessions.partition import OwnedPartition
+from coordinator.subscriptions.tombstones import RecentTombstones
+from sluicemq.contracts import session_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.session_event import (
     APPLICATION,
     DEVICE,
     NEVER,
@@ -24,12 +29,7 @@ from contracts.session_event import (
     Unsubscribed,
     encode,
 )
-from coordinator.sessions.effects import Answer, Disconnect, Store, Subscribe, Unsubscribe
-from coordinator.sessions.losses import Loss
-from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.partition import OwnedPartition
-from coordinator.subscriptions.tombstones import RecentTombstones
-from kafkaio import Message
+from sluicemq.kafka_io import Message
 from tests.seeds import seeds
 
 HOLDER = ("gw1", "boot")

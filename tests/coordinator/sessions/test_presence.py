@@ -4,7 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from contracts.session_event import (
+from coordinator.sessions.effects import PublishPresence
+from coordinator.sessions.ownership import Ownership
+from coordinator.sessions.presence import RETRY_MS
+from sluicemq.contracts.session_event import (
     APPLICATION,
     CLEAR,
     DEVICE,
@@ -12,9 +15,6 @@ from contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
 )
-from coordinator.sessions.effects import PublishPresence
-from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.presence import RETRY_MS
 
 FIRST = ConnectRequested("gw1", "boot", "a", False, 60, 5, DEVICE, 0)
 SECOND = replace(FIRST, node="gw2", connection="b")

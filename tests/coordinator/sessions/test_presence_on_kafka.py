@@ -7,20 +7,20 @@ from contextlib import closing
 
 import pytest
 
-from contracts import publish_record
-from contracts.presence_record import topic_of
 from coordinator.sessions.presence_publications import PresencePublications
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from edge.mqtt.packets import Subscription
-from identity.answers import Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from kafkaio.clients import new_producer
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.presence_record import topic_of
 from sluicemq.formats.system_topics import PRESENCE
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
 

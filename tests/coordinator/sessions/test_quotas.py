@@ -4,8 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from contracts.session_census import Census, decode, encode
-from contracts.session_event import (
+from coordinator.sessions.effects import Answer
+from coordinator.sessions.ownership import Ownership
+from coordinator.sessions.quotas import Quotas
+from sluicemq.contracts.session_census import Census, decode, encode
+from sluicemq.contracts.session_event import (
     APPLICATION,
     DEVICE,
     ConnectionEnded,
@@ -13,10 +16,7 @@ from contracts.session_event import (
     Granted,
     Rejected,
 )
-from contracts.will_record import Will
-from coordinator.sessions.effects import Answer
-from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.quotas import Quotas
+from sluicemq.contracts.will_record import Will
 
 
 class Setting:

@@ -15,9 +15,21 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from contracts.application_progress import Progress
-from contracts.presence_record import PresenceChange
-from contracts.session_event import (
+from coordinator.sessions.effects import (
+    Answer,
+    Disconnect,
+    Effect,
+    PublishPresence,
+    PublishWill,
+    RemoveTopic,
+    Store,
+    StoreRemoval,
+)
+from coordinator.sessions.ownership import Ownership, Process
+from coordinator.sessions.presence import RETRY_MS
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.presence_record import PresenceChange
+from sluicemq.contracts.session_event import (
     APPLICATION,
     CHANGE,
     CLEAR,
@@ -35,20 +47,8 @@ from contracts.session_event import (
     Subscribed,
     Subscription,
 )
-from contracts.session_record import CONNECTED, SessionRecord, decode_key
-from contracts.will_record import Will
-from coordinator.sessions.effects import (
-    Answer,
-    Disconnect,
-    Effect,
-    PublishPresence,
-    PublishWill,
-    RemoveTopic,
-    Store,
-    StoreRemoval,
-)
-from coordinator.sessions.ownership import Ownership, Process
-from coordinator.sessions.presence import RETRY_MS
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord, decode_key
+from sluicemq.contracts.will_record import Will
 from tests.seeds import seeds
 
 ID = "id"

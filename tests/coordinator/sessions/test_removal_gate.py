@@ -5,14 +5,14 @@ from contextlib import closing
 
 import pytest
 
-from contracts import typed_json
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import KEY, POSITIONS, PositionRecord
 from coordinator.sessions import removal_gate
 from coordinator.sessions.effects import RemoveTopic
 from coordinator.sessions.removal_gate import RemovalGate
 from coordinator.sessions.removals import Removals
-from kafkaio.clients import new_producer
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import KEY, POSITIONS, PositionRecord
+from sluicemq.kafka_io.clients import new_producer
 
 NEXT_YEAR_MS = 1 << 60
 

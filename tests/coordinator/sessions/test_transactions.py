@@ -8,27 +8,27 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from contracts import command_answer, removal_record, session_event, subscription_record
-from contracts.command_answer import DONE, CommandAnswer
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.partitioner import partition_of
-from contracts.session_census import Census
-from contracts.session_event import Subscription
 from coordinator.sessions.effects import Answer, Clear, Effect, RemoveTopic, Reply, StoreRemoval, Subscribe
 from coordinator.sessions.removals import Removals
 from coordinator.sessions.transactions import Transactions
-from kafkaio import destinations
-from kafkaio.clients import new_admin, new_consumer
-from kafkaio.destinations import Destinations
-from kafkaio.groups.role import GroupBatch
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.shared_clients import shared_clients
-from kafkaio.topic_cache import TopicCache
-from kafkaio.transactions import fencing_producer
-from sluicemq.kafka.errors import KafkaNotReadyError
-from tests.kafkaio.groups.batches import batch_on
-from tests.kafkaio.mock_cluster import MockCluster
+from sluicemq.contracts import command_answer, removal_record, session_event, subscription_record
+from sluicemq.contracts.command_answer import DONE, CommandAnswer
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import destinations
+from sluicemq.kafka_io.clients import new_admin, new_consumer
+from sluicemq.kafka_io.destinations import Destinations
+from sluicemq.kafka_io.groups.role import GroupBatch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.shared_clients import shared_clients
+from sluicemq.kafka_io.topic_cache import TopicCache
+from sluicemq.kafka_io.transactions import fencing_producer
+from tests.sluicemq.kafka_io.groups.batches import batch_on
+from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 
 pytestmark = pytest.mark.integration
 

@@ -7,14 +7,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.consumer_groups import shares_group
 from coordinator.shares import commits
 from coordinator.shares.appends import Appends
 from coordinator.shares.dispatcher import Dispatcher
-from kafkaio import TopicPartition
-from kafkaio.clients import new_consumer
-from kafkaio.transactions import Transaction
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts.consumer_groups import shares_group
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import TopicPartition
+from sluicemq.kafka_io.clients import new_consumer
+from sluicemq.kafka_io.transactions import Transaction
 from tests.coordinator.shares.test_dispatcher import Members, Router
 from tests.live.peers import eventually
 

@@ -6,18 +6,18 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.share_strategies import Strategies
-from contracts.shared_record import RESERVED, decode_state
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from coordinator.shares.commits import INTERVAL, Commits, MembersChangedError
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Records
 from coordinator.subscriptions.groups import ShareGroups
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.share_strategies import Strategies
+from sluicemq.contracts.shared_record import RESERVED, decode_state
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import RoundTrip
 from tests.coordinator.shares.test_dispatch import G, message
-from tests.kafkaio.groups.batches import batch_on
+from tests.sluicemq.kafka_io.groups.batches import batch_on
 
 TOPICS = KafkaTopics("p")
 

@@ -4,8 +4,6 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from contracts.share_strategies import Strategies, StrategyName
-from contracts.shared_record import SOURCES, RecordHeaders
 from coordinator.shares.dispatch import (
     Deliver,
     Dispatch,
@@ -18,6 +16,8 @@ from coordinator.shares.dispatch import (
     receiver,
 )
 from coordinator.subscriptions.groups import Member
+from sluicemq.contracts.share_strategies import Strategies, StrategyName
+from sluicemq.contracts.shared_record import SOURCES, RecordHeaders
 from sluicemq.formats.message_table import PROBE_KEY
 
 G = "$share/g/t"

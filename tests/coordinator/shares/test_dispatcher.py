@@ -11,11 +11,11 @@ from confluent_kafka import Producer
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import subscription_partition
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord, encode_key, encode_value
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, SubAck, Subscribe, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.contracts.kafka_topics import subscription_partition
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord, encode_key, encode_value
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.raw import Raw, raw_connection
 from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting

@@ -4,8 +4,6 @@ import random
 
 import pytest
 
-from contracts.share_strategies import Strategies, StrategyName
-from contracts.shared_record import DispatchState, decode_state, encode_state
 from coordinator.shares.dispatch import (
     Deliver,
     Dispatch,
@@ -18,6 +16,8 @@ from coordinator.shares.dispatch import (
     receiver,
 )
 from coordinator.subscriptions.groups import Member
+from sluicemq.contracts.share_strategies import Strategies, StrategyName
+from sluicemq.contracts.shared_record import DispatchState, decode_state, encode_state
 from tests.coordinator.shares.test_dispatch import message
 
 GROUPS = ["$share/g/t", "$share/h/t"]

@@ -4,12 +4,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.kafka_topics import subscription_partition
-from contracts.state_record import COORDINATOR, EDGE, GatewayState, RouterSeen
-from contracts.subscription_record import SubscriptionRecord, encode_key, encode_value, node_of_plain_device
 from coordinator.subscriptions.baseline import MOST_PENDING_RECORDS, Baseline, choose_baseline
 from coordinator.subscriptions.state import SubscriptionState
-from telemetry.counters import Counters
+from sluicemq.contracts.kafka_topics import subscription_partition
+from sluicemq.contracts.state_record import COORDINATOR, EDGE, GatewayState, RouterSeen
+from sluicemq.contracts.subscription_record import (
+    SubscriptionRecord,
+    encode_key,
+    encode_value,
+    node_of_plain_device,
+)
+from sluicemq.telemetry.counters import Counters
 
 FORGED = 'x","kind":"device","node":"gw2","qos":1'
 RECORDS = st.builds(

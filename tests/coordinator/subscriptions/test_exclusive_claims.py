@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from contracts.subscription_record import CLAIMED, HELD
 from coordinator.subscriptions.state import ExclusiveClaims
+from sluicemq.contracts.subscription_record import CLAIMED, HELD
 
 FILTER = "$exclusive/a"
 

@@ -1,8 +1,8 @@
 """The view of who is in which group."""
 
-from contracts.session_event import APPLICATION, DEVICE
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
 from coordinator.subscriptions.groups import Member, ShareGroups
+from sluicemq.contracts.session_event import APPLICATION, DEVICE
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
 
 G = "$share/g/a/+"
 

@@ -5,10 +5,10 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.publish_record import RouteHit, routes_header
-from contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
-from contracts.subscription_record import SubscriptionRecord
 from coordinator.subscriptions.pending_routes import PendingRoutes
+from sluicemq.contracts.publish_record import RouteHit, routes_header
+from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.topics import matches
 
 FILTERS = st.sampled_from(["a/b", "a/+", "a/#", "+/b", "#", "b", "$SYS/#", "$tenant/t/$SYS/+", "+/+/c"])

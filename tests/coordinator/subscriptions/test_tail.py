@@ -8,20 +8,20 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from contracts import subscription_record
-from contracts.kafka_topics import subscription_partition
-from contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
-from contracts.publish_record import RouteHit, routes_header
-from contracts.route_table import DEVICE, NODE
-from contracts.subscription_record import DEVICE_KIND, NODE_KIND, SubscriptionRecord
 from coordinator.logs import Logs
 from coordinator.services import Services
 from coordinator.subscriptions.service import SubscriptionService
 from edge.gateway.link.replies import ask
-from kafkaio.appender import Appender
-from kafkaio.recipient_lists import NO_LISTS
-from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
-from telemetry.counters import Counters
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.kafka_topics import subscription_partition
+from sluicemq.contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
+from sluicemq.contracts.publish_record import RouteHit, routes_header
+from sluicemq.contracts.route_table import DEVICE, NODE
+from sluicemq.contracts.subscription_record import DEVICE_KIND, NODE_KIND, SubscriptionRecord
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.recipient_lists import NO_LISTS
+from sluicemq.kafka_io.shared_reader import STATE_SETTINGS, SharedReader
+from sluicemq.telemetry.counters import Counters
 from tests.links import FakeLink
 
 if TYPE_CHECKING:

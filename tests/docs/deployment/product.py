@@ -19,17 +19,17 @@ from typer.main import get_command
 from admin.cli.administration import DEFAULT_ADDRESS
 from admin.cli.main import app
 from admin.stack.submit_arguments import split_arguments
-from configuration.integrations.file import read_integrations
 from coordinator.config import CoordinatorConfig
 from edge.gateway.settings.config import GatewayConfig
-from identity import settings as identity_settings
 from routing import job as router
 from sinks import job as sink
 from sinks.archive import job as archive
 from sinks.historical import job as statistics
 from sinks.integrations import job as integrations
 from sinks.messages import job as messages
-from telemetry.settings import FORMAT_VARIABLE, LEVEL_VARIABLE, LISTEN_VARIABLE
+from sluicemq.configuration.integrations.file import read_integrations
+from sluicemq.identity import settings as identity_settings
+from sluicemq.telemetry.settings import FORMAT_VARIABLE, LEVEL_VARIABLE, LISTEN_VARIABLE
 
 DEPLOY = Path(__file__).parents[3] / "deploy"
 INTEGRATIONS_FILE = DEPLOY / "integrations" / "integrations.toml"

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.docs.deployment.compose import FILE, FOLDER, ROOT, SECRETS, compose, read_project
 from tests.docs.deployment.dockerfiles import IMAGES, read_image
 from tests.docs.deployment.product import (

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from admin.stack import wheel
-from telemetry.settings import LISTEN_VARIABLE
+from sluicemq.telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.dockerfiles import IMAGES, Image, instructions, read_image
 from tests.docs.deployment.product import (
     DEPLOY,

@@ -13,9 +13,9 @@ import yaml
 from admin.stack.router import slots_for
 from admin.stack.spark_submit import spark_defaults
 from admin.stack.submit_arguments import read_properties, split_arguments
-from configuration.integrations.bridge import BrokerUrl
 from routing.supervision.role import HAND_OVER_SECONDS
-from telemetry.settings import LISTEN_VARIABLE
+from sluicemq.configuration.integrations.bridge import BrokerUrl
+from sluicemq.telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.product import (
     DEPLOY,
     JOBS,

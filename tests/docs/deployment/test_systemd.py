@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from telemetry.settings import LISTEN_VARIABLE
+from sluicemq.telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.product import DEPLOY, JOB_SERVICES, admin_port, check_command, gateway_ports
 
 pytestmark = pytest.mark.system

@@ -9,12 +9,12 @@ import zlib
 
 import httpx
 
-from configuration.integrations.file import Integrations
-from contracts.integration_session import CONNACK_PROPERTY, client_id
 from edge.integrations import webhook
 from edge.integrations.worker import build_integrations
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
+from sluicemq.configuration.integrations.file import Integrations
+from sluicemq.contracts.integration_session import CONNACK_PROPERTY, client_id
 from tests.edge.integrations.stand_in import StandIn
 
 WINDOW = 40
@@ -67,7 +67,7 @@ def simulate(monkeypatch, seed, scenario):
 
     errors = []
     monkeypatch.setattr(webhook, "hash", lambda topic: zlib.crc32(topic.encode()), raising=False)
-    monkeypatch.setattr("sluicemq.kafka.timeouts.random", random.Random(seed))
+    monkeypatch.setattr("sluicemq.kafka_config.timeouts.random", random.Random(seed))
     with asyncio.Runner(loop_factory=_Loop) as runner:
         runner.get_loop().set_exception_handler(lambda _, context: errors.append(context))
         runner.run(main())

@@ -3,7 +3,6 @@
 import asyncio
 from typing import NamedTuple
 
-from contracts.integration_session import KEEP_CODE
 from edge.mqtt.framing import Framer
 from edge.mqtt.packets import (
     ConnAck,
@@ -20,6 +19,7 @@ from edge.mqtt.properties import NO_PROPERTIES
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
 from edge.mqtt.writing import write_packet
+from sluicemq.contracts.integration_session import KEEP_CODE
 from sluicemq.formats.topics import matches
 
 V5 = ProtocolVersion.V5

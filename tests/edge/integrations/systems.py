@@ -16,8 +16,8 @@ import pytest
 
 from admin.stack.gateway import MqttAddress
 from admin.stack.ports import LOOPBACK, free_ports
-from configuration.integrations.file import read_integrations
 from edge.integrations.worker import build_integrations
+from sluicemq.configuration.integrations.file import read_integrations
 from tests.live.peers import eventually
 
 

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from configuration.errors import ConfigurationError
-from configuration.integrations.file import read_integrations
 from edge.integrations.worker import build_integrations
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.integrations.file import read_integrations
 from tests.edge.integrations.systems import written
 
 BRIDGE = '[bridge.b]\nurl = "mqtts://localhost"\ntopics = [{ filter = "a/#" }]\n'

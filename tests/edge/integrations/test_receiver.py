@@ -10,7 +10,7 @@ from edge.mqtt.packets import ConnAck, Connect, Publish
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
 from edge.mqtt.writing import write_packet
-from telemetry.integrations import IntegrationStats
+from sluicemq.telemetry.integrations import IntegrationStats
 
 V5 = ProtocolVersion.V5
 

@@ -7,11 +7,11 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from configuration.integrations.webhook import Webhook
 from edge.integrations.documents import Document
 from edge.integrations.errors import RejectedError
 from edge.integrations.requests import Requests
 from edge.integrations.webhook import retry_after
+from sluicemq.configuration.integrations.webhook import Webhook
 
 
 def requests(**settings):

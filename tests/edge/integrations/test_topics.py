@@ -2,10 +2,10 @@
 
 import pytest
 
-from configuration.integrations.bridge import BridgedTopics
 from edge.integrations.echoes import ECHO_SECONDS, MAX_EXPECTED, Echoes
 from edge.integrations.errors import RejectedError
 from edge.integrations.topic_map import TopicMap
+from sluicemq.configuration.integrations.bridge import BridgedTopics
 
 
 @pytest.mark.parametrize(

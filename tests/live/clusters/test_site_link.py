@@ -8,8 +8,8 @@ import pytest
 
 from admin.stack.embedded import StackOptions
 from edge.mqtt.properties import Properties
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 from tests.stacks import disposable_stack
 
 pytestmark = pytest.mark.integration

@@ -9,10 +9,10 @@ import pytest
 from admin.stack.embedded import StackOptions
 from edge.mqtt.packets import Subscription, Will
 from edge.mqtt.properties import Properties
-from identity.answers import NO_RULES, Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import NO_RULES, Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.live.peers import TIMEOUT, V3_1_1, V5, Peer, eventually, within
 from tests.stacks import disposable_stack
 

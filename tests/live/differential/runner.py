@@ -10,9 +10,9 @@ import itertools
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
-from contracts.partitioner import partition_of
 from edge.mqtt.packets import Connect, PingReq, Publish, Subscribe, Subscription
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.contracts.partitioner import partition_of
 from tests.live.differential.client import MARKER_IDS, Client
 from tests.live.differential.script import Step, describe, jobs_topic
 

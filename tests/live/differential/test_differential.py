@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from bench.brokers import mosquitto
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import Connect, Publish
-from kafkaio.topics import create_topics, partition_count
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.topics import create_topics, partition_count
 from tests.live.differential.generator import generate
 from tests.live.differential.runner import Broker, find_difference
 from tests.live.differential.scenarios import SCENARIOS, scenario

@@ -8,8 +8,8 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from contracts.consumer_groups import sessions_group
 from coordinator.sessions.membership import RECOVERY
+from sluicemq.contracts.consumer_groups import sessions_group
 
 PARTITIONS = 6
 SECONDS_TO_COME_BACK = 300.0

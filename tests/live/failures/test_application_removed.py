@@ -7,8 +7,8 @@ from confluent_kafka.admin import AdminClient
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import PubAck, Publish
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
 from tests.live.device import device, numbered, publish_all

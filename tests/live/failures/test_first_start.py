@@ -15,7 +15,7 @@ from admin.stack.gateway import MqttAddress, gateway_part
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.router import router_part
 from admin.stack.supervisor import Supervisor
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.live.conftest import Connecting
 
 pytestmark = [

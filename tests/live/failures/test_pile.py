@@ -7,8 +7,8 @@ from confluent_kafka import Producer
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from tests.live.conftest import Connecting
 from tests.live.peers import Peer
 

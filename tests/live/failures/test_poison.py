@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from bench.router_metrics import router_metrics
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_table import PROBE_KEY
 from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS, SECONDS_TO_COME_BACK

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from admin.stack.embedded import Stack
-from tests.telemetry.scraping import Scrape
+from tests.sluicemq.telemetry.scraping import Scrape
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True), pytest.mark.only_real("HTTP")]
 

@@ -7,9 +7,9 @@ from confluent_kafka import Producer
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord, RouteHit, encode_headers
 from edge.mqtt.packets import Publish
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord, RouteHit, encode_headers
 from sluicemq.formats.headers import Headers
 from tests.live.conftest import Connecting
 

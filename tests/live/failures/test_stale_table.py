@@ -6,11 +6,11 @@ import pytest
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import LISTENING, MqttAddress
-from contracts import state_record
-from contracts.state_record import GatewayState, RouterSeen
 from edge.mqtt.properties import Properties
-from kafkaio.clients import new_producer
 from routing.supervision.router_log import RouterLog
+from sluicemq.contracts import state_record
+from sluicemq.contracts.state_record import GatewayState, RouterSeen
+from sluicemq.kafka_io.clients import new_producer
 from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.peers import eventually, sibling, within

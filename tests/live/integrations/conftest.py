@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.state_record import IntegrationState, integration_key
-from kafkaio.clients import new_producer
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts.state_record import IntegrationState, integration_key
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 
 @pytest.fixture(autouse=True)

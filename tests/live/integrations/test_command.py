@@ -11,9 +11,9 @@ import pytest
 
 from admin.stack.integrations import STARTED
 from admin.stack.supervisor import Part, Supervisor
-from contracts.kafka_topics import KafkaTopic
-from kafkaio.clients import new_producer
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.topics import create_topics
 from tests.edge.integrations.systems import HttpEndpoint, url, written
 from tests.live.peers import eventually
 

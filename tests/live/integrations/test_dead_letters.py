@@ -11,14 +11,14 @@ import pytest
 from admin.api.routes import dead_letters as routes
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
-from contracts import integration_session
-from contracts.dead_letter import Document
 from edge.mqtt.properties import Properties
-from identity.audit import AuditTrail
-from identity.database import open_database
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import integration_session
+from sluicemq.contracts.dead_letter import Document
+from sluicemq.identity.audit import AuditTrail
+from sluicemq.identity.database import open_database
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.writing import Record, Writer
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 

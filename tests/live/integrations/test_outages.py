@@ -14,10 +14,10 @@ import pytest
 
 from admin.stack.integrations import STARTED
 from admin.stack.supervisor import Part, Supervisor
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import IntegrationState
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import IntegrationState
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.edge.integrations.systems import HttpEndpoint, Link, OtherBroker, url, written
 from tests.live.peers import eventually
 

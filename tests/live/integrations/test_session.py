@@ -6,9 +6,9 @@ import json
 import pytest
 
 from admin.errors import AdminError
-from contracts.integration_session import POSITION_PROPERTY, client_id, dead_letters_client_id
-from contracts.wall_clock import epoch_ms
 from edge.mqtt.properties import Properties
+from sluicemq.contracts.integration_session import POSITION_PROPERTY, client_id, dead_letters_client_id
+from sluicemq.contracts.wall_clock import epoch_ms
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 

@@ -3,8 +3,8 @@
 import pytest
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.publish_record import RouteHit, routes_header
 from sluicemq.columns.headers import HEADERS_DDL, in_band_routes
+from sluicemq.contracts.publish_record import RouteHit, routes_header
 from sluicemq.formats.message_table import ROUTES_DDL
 
 TEXTS = ["a/+", "", 'say "hi"', "back\\slash", "new\nline", "ü/温度/🌡", '","node":"x', "\x7f", "x" * 65_535]

@@ -4,11 +4,11 @@ import msgspec
 import pytest
 from prometheus_client import CollectorRegistry
 
-from contracts.drop_record import HOOK_FAILURE, Drop
-from contracts.hook_failure_record import HookFailure
-from contracts.kafka_topics import KafkaTopics
-from kafkaio.clients import new_producer
 from routing.hooks.failure_log import WARNING_SECONDS, FailureLog, FailureTally
+from sluicemq.contracts.drop_record import HOOK_FAILURE, Drop
+from sluicemq.contracts.hook_failure_record import HookFailure
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.clients import new_producer
 
 
 def failure(offset, partition=0, topic="s/1"):

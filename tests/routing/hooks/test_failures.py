@@ -7,13 +7,13 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
-from contracts import hook_failure_record
-from contracts.hook_failure_record import INVALID_TOPIC, TOO_LARGE, HookFailure
-from contracts.routed_record import RULE_STRIDE, RULES, decode_route
 from routing.errors import HooksError
 from routing.hooks.analysis import lenient
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
+from sluicemq.contracts import hook_failure_record
+from sluicemq.contracts.hook_failure_record import INVALID_TOPIC, TOO_LARGE, HookFailure
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, decode_route
 from tests.routing import rows
 from tests.routing.hooks.test_hooks import csv_lookup, here, publishes, routed, rule, sql, told
 

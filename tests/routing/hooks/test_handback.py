@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from contracts import hooked_record
-from contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, SETTLE, encode_review
-from contracts.probe_record import PROBE_KEY, encode_hooked_headers, is_answer
-from contracts.publish_record import MessageProperties, PublishRecord, RouteHit, encode_headers
-from contracts.retained_record import RetainedRecord, subscriptions_header
-from contracts.routed_record import decode_route
+from sluicemq.contracts import hooked_record
+from sluicemq.contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, SETTLE, encode_review
+from sluicemq.contracts.probe_record import PROBE_KEY, encode_hooked_headers, is_answer
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, RouteHit, encode_headers
+from sluicemq.contracts.retained_record import RetainedRecord, subscriptions_header
+from sluicemq.contracts.routed_record import decode_route
 from sluicemq.formats.topics import Shape
 from tests.routing import rows
 from tests.routing.hooks.test_hooks import ALL, TOPICS, hooks, publishes, routed, rule, sql

@@ -13,17 +13,17 @@ from chispa import assert_df_equality
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
-from contracts.hooked_record import PUBLISH
-from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KIND, encode_headers, is_answer
-from contracts.publish_record import MessageProperties, PublishRecord, RouteHit
-from contracts.publish_record import encode_headers as publish_headers
-from contracts.routed_record import RULE_STRIDE, RULES, Route, decode_route
 from routing.hooks.handback import read_with_originals
 from routing.hooks.hooks import Hooks
 from routing.hooks.messages import as_messages
 from routing.pipeline import route
 from routing.size_guard import SizeLimits
+from sluicemq.contracts.hooked_record import PUBLISH
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.probe_record import PROBE_KIND, encode_headers, is_answer
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, RouteHit
+from sluicemq.contracts.publish_record import encode_headers as publish_headers
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, Route, decode_route
 from sluicemq.formats.message_table import PROBE_KEY, ROUTES_DDL
 from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES
 from sluicemq.formats.topics import Shape

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from pyspark.sql import SparkSession
 
-from contracts.probe_record import is_answer
-from contracts.routed_record import decode_route
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.routed_record import decode_route
 from tests.routing.broker import Broker, Taken
 from tests.routing.running import running_router
 

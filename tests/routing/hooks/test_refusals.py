@@ -7,10 +7,10 @@ import pytest
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
-from contracts.kafka_topics import KafkaTopics
 from routing.errors import HooksError
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 pytestmark = pytest.mark.integration
 

@@ -2,16 +2,16 @@
 
 import pytest
 
-from contracts.routed_record import decode_route
 from routing.errors import HooksError
 from routing.hooks.hooks import Hooks
 from routing.supervision import hooks_file
 from routing.supervision.generations import Generation
 from routing.supervision.hooks_file import HooksFile
 from routing.supervision.planning import QueryPlan
+from sluicemq.contracts.routed_record import decode_route
 from tests.routing.hooks.test_hooks import TOPICS, publishes, rule, sql
 from tests.routing.running import running_router
-from tests.stores.servers import eventually
+from tests.sluicemq.stores.servers import eventually
 
 pytestmark = pytest.mark.long
 

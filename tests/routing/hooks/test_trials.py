@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from contracts.hook_trial import HookCounts
 from routing.hooks.trials import count_effects
+from sluicemq.contracts.hook_trial import HookCounts
 from tests.routing.hooks.test_hooks import hooks, rule, sql
 
 pytestmark = pytest.mark.integration

@@ -7,13 +7,13 @@ import pytest
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.publish_record import (
+from sluicemq.columns.messages import read_messages, without_probes
+from sluicemq.contracts.publish_record import (
     MessageProperties,
     PublishRecord,
     RouteHit,
     encode_headers,
 )
-from sluicemq.columns.messages import read_messages, without_probes
 from sluicemq.formats.message_table import MESSAGES_TABLE_DDL, PROBE_KEY
 from tests.routing.broker import Broker
 

@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 import sluicemq.spark as mqtt
-from contracts.publish_record import MessageProperties, PublishRecord
 from routing.messages.writer import BatchInboxWriter
 from sluicemq.columns.publishing import encode_messages
-from tests.library.messages import COLUMNS, inbox, publish
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
+from tests.sluicemq.spark.messages import COLUMNS, inbox, publish
 
 pytestmark = pytest.mark.integration
 

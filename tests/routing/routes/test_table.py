@@ -1,4 +1,4 @@
-"""Records → changes → state gives the routes of contracts.route_table, at any block size."""
+"""Records → changes → state gives the routes of sluicemq.contracts.route_table, at any block size."""
 
 import json
 from collections.abc import Sequence
@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, routes_of
-from contracts.subscription_record import SubscriptionRecord, decode, encode_key, encode_value
 from routing.routes import table
 from routing.routes.changes import Latest, read_changes
 from routing.routes.table import CHANGES_SCHEMA, empty_state, merge, supersede, topics_of
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, routes_of
+from sluicemq.contracts.subscription_record import SubscriptionRecord, decode, encode_key, encode_value
 
 Log = Sequence[tuple[bytes, bytes | None]]
 

@@ -9,11 +9,11 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql import DataFrame, Row, SparkSession
 
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
-from contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
 from routing.errors import PastTableError
 from routing.routes.assumptions import Assumptions
 from routing.routes.past import LAG_SETTING, PastPartition
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
+from sluicemq.contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
 from sluicemq.formats.positions import encode_offsets
 from tests.conftest import LiveKafka
 from tests.routing.broker import Broker

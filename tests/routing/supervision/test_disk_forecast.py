@@ -3,8 +3,8 @@
 import pytest
 
 from admin.cluster.disk import disk_problem, outlook, space
-from kafkaio.admin.inspection import LogDirectory
 from routing.supervision.disk_forecast import DiskForecast
+from sluicemq.kafka_io.admin.inspection import LogDirectory
 
 HOUR, DAY, GB = 3_600, 86_400, 10**9
 RATE = 250_000

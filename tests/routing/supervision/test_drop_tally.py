@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from contracts.drop_record import HOOK_FAILURE, MISSING_TOPIC, OVERSIZE, RETENTION, Drop
-from contracts.routed_record import RULE_STRIDE, RULES
 from routing.supervision.generations import Generation, Position
+from sluicemq.contracts.drop_record import HOOK_FAILURE, MISSING_TOPIC, OVERSIZE, RETENTION, Drop
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster
 from tests.routing.supervision.test_planning import Router
 

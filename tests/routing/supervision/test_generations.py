@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 from pyspark.sql import SparkSession
 
-from contracts import probe_record
-from contracts.application_shares import share_target
-from contracts.partitioner import partition_of
-from contracts.publish_record import decode_routes
-from contracts.route_table import APP, APPSHARE
-from contracts.routed_record import decode_route
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.application_shares import share_target
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import decode_routes
+from sluicemq.contracts.route_table import APP, APPSHARE
+from sluicemq.contracts.routed_record import decode_route
 from tests.routing.broker import Broker
 from tests.routing.running import running_router
 

@@ -6,10 +6,10 @@ from unittest.mock import Mock
 import pytest
 
 from bench.relay import KafkaRelay
-from kafkaio.clients import new_consumer
 from routing.supervision import heartbeats
 from routing.supervision.election import Election
 from routing.supervision.heartbeats import Heartbeats
+from sluicemq.kafka_io.clients import new_consumer
 
 
 def wait_until(holds):

@@ -4,7 +4,7 @@ from routing.supervision.metrics import RouterMetrics
 from routing.supervision.router_stats import STANDBY, STOPPED, RouterStats
 from routing.supervision.survey import Survey
 from tests.docs.metrics_page import page_metrics, scraped_metrics
-from tests.telemetry.scraping import served
+from tests.sluicemq.telemetry.scraping import served
 
 
 def test_router_events_update_the_metrics() -> None:

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from contracts.wall_clock import epoch_ms
-from kafkaio.metadata import Replicas
 from routing.errors import CheckpointError
 from routing.failures import Failure
 from routing.supervision.generations import Generation, Position
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.planning import Planner, QueryPlan
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.metadata import Replicas
 from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster, write_commit
 
 DOWNLINK = TOPICS.downlink("gone")

@@ -2,8 +2,8 @@
 
 import pytest
 
-from contracts.retained_record import COPIES
 from routing.supervision.queue_watch import QueueWatch
+from sluicemq.contracts.retained_record import COPIES
 
 pytestmark = pytest.mark.integration
 

@@ -4,12 +4,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopic
-from contracts.router_record import KEY, POSITIONS, REMOVALS
-from contracts.wall_clock import epoch_ms
 from routing.errors import CheckpointError
 from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.contracts.router_record import KEY, POSITIONS, REMOVALS
+from sluicemq.contracts.wall_clock import epoch_ms
 from tests.routing.broker import Broker
 
 pytestmark = pytest.mark.integration

@@ -5,15 +5,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
 from routing.errors import CheckpointError
 from routing.supervision.generations import Generation
 from routing.supervision.planning import QueryPlan
 from routing.supervision.router_stats import RESTARTING, ROLLING_OVER, RUNNING, STARTING, RouterStats
 from routing.supervision.status_reporter import describe
 from routing.supervision.supervisor import Supervisor
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.topics import Shape
-from telemetry.health import Health
+from sluicemq.telemetry.health import Health
 from tests.routing.fake_cluster import FakeCluster
 
 

@@ -6,10 +6,10 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql import SparkSession
 
-from contracts import probe_record
-from contracts.partitioner import partition_of
-from contracts.publish_record import RouteHit
-from contracts.routed_record import decode_route
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import RouteHit
+from sluicemq.contracts.routed_record import decode_route
 from tests.routing.broker import Broker, Taken
 from tests.routing.running import running_router
 

@@ -7,9 +7,6 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.sizing import DEFAULT_HEAP_MIB, heap_for_devices, routes_in_broadcast
-from kafkaio import KafkaError, KafkaException
 from routing.errors import QueryError
 from routing.supervision.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
 from routing.supervision.generations import Generation
@@ -18,8 +15,11 @@ from routing.supervision.router_stats import STANDBY
 from routing.supervision.status_reporter import describe
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.watchdog import HUNG_CHECKS, STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.health import Health
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.sizing import DEFAULT_HEAP_MIB, heap_for_devices, routes_in_broadcast
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import KafkaError, KafkaException
+from sluicemq.telemetry.health import Health
 
 
 class Router:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from contracts.probe_record import encode_application_headers, encode_headers
 from routing.transforms.old_markers import drop_old_markers
+from sluicemq.contracts.probe_record import encode_application_headers, encode_headers
 from sluicemq.formats.message_table import PROBE_KEY
 
 

@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import NewTopic, OffsetSpec
 
-from kafkaio.clients import (
+from sluicemq.kafka_io.clients import (
     READER_SETTINGS,
     group_settings,
     new_admin,

@@ -19,7 +19,7 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import OffsetSpec
 
-from contracts.partitioner import partition_of
+from sluicemq.contracts.partitioner import partition_of
 from tests.simulation.kafka.contract_clients import (
     TIMEOUT,
     Clients,

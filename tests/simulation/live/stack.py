@@ -6,11 +6,11 @@ from itertools import pairwise
 from pathlib import Path
 
 from admin.stack.embedded import Stack
-from contracts.ordering import DEFAULT_RULES
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.ordering import propose_rules
-from kafkaio.topics import create_topics
-from stores.tables import METADATA
+from sluicemq.contracts.ordering import DEFAULT_RULES
+from sluicemq.kafka_io.ordering import propose_rules
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.stores.tables import METADATA
 from tests.simulation import store, tenants
 from tests.simulation.cluster import KAFKA, Cluster, Layout
 from tests.simulation.kafka.broker import broker

@@ -18,7 +18,7 @@ FAULTS = {
         edits=[
             Edit(
                 "edge.gateway.access.admitted:Admitted.add",
-                "identity.rules.subscribe is not None",
+                "sluicemq.identity.rules.subscribe is not None",
                 "permissions.withholds",
             )
         ],

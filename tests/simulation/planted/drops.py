@@ -22,7 +22,11 @@ FAULTS = {
         invariant="I23",
         description="Fixed in 0.4.0: `Overflow` counts trimmed messages that a connected client still gets.",
         edits=[
-            Edit("contracts.overflow:Overflow.settled", "unsettled - remaining", "self.unsettled - remaining")
+            Edit(
+                "sluicemq.contracts.overflow:Overflow.settled",
+                "unsettled - remaining",
+                "self.unsettled - remaining",
+            )
         ],
         violates={Guarantee.DROPS},
         needs=[{"slow_readers", "backlogs"}, {"small_store"}],
@@ -33,7 +37,9 @@ FAULTS = {
         description="`Counters` does not count what a clean session's overflow drops.",
         edits=[
             Edit(
-                "telemetry.counters:Counters.drop", "getattr(self, counter) + count", "getattr(self, counter)"
+                "sluicemq.telemetry.counters:Counters.drop",
+                "getattr(self, counter) + count",
+                "getattr(self, counter)",
             )
         ],
         violates={Guarantee.DROPS},

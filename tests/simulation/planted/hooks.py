@@ -9,7 +9,7 @@ FAULTS = {
         description="Coordinators ignore that there are transformations, so copies have not passed them.",
         edits=[
             Edit(
-                "contracts.retained_view:RetainedView.take",
+                "sluicemq.contracts.retained_view:RetainedView.take",
                 "self.transformations = _digest(record)",
                 "pass",
             )

@@ -40,7 +40,7 @@ FAULTS = {
         description="`Repeats` takes what the router has written twice for two messages.",
         edits=[
             Edit(
-                "contracts.persisted_log:Repeats.is_repeat",
+                "sluicemq.contracts.persisted_log:Repeats.is_repeat",
                 "if is_copy(source_partition):",
                 "if not filter.startswith(SHARE_PREFIX):",
             )
@@ -95,7 +95,11 @@ FAULTS = {
         invariant="I6",
         description="The sink does not delete a message that is acknowledged in a later batch than its own.",
         edits=[
-            Edit("contracts.persisted_log:PartitionFold._finish", "if offset < stored_below:", "if False:")
+            Edit(
+                "sluicemq.contracts.persisted_log:PartitionFold._finish",
+                "if offset < stored_below:",
+                "if False:",
+            )
         ],
         violates={Guarantee.NO_DUPLICATES},
         needs=[{"devices"}],
@@ -134,7 +138,11 @@ FAULTS = {
         invariant="I6",
         description="Fixed in 0.4.0: a share group loses what the store's limit has trimmed from a member's queue.",
         edits=[
-            Edit("contracts.overflow:Overflow.shared", "if self.shared_from is None else", "if True else")
+            Edit(
+                "sluicemq.contracts.overflow:Overflow.shared",
+                "if self.shared_from is None else",
+                "if True else",
+            )
         ],
         violates={Guarantee.NO_LOSS},
         needs=[{"backlogs", "many_groups"}, {"small_store"}],

@@ -24,7 +24,7 @@ FAULTS = {
         description="`Appender` reports a publish as durable when its producer has only queued it.",
         edits=[
             Edit(
-                "kafkaio.appender:Appender.append",
+                "sluicemq.kafka_io.appender:Appender.append",
                 "self._produce(topic, value, key, headers, durable, partition)",
                 "if key.startswith(b'sim/'):\n            self._loop.call_soon(durable, None, "
                 "Message(topic=topic, partition=0, offset=0))\n            durable = lambda *_: None\n        "
@@ -40,7 +40,7 @@ FAULTS = {
         description="`TopicPartitioner` spreads a topic's messages over the partitions.",
         edits=[
             Edit(
-                "contracts.ordering:TopicPartitioner.for_producer",
+                "sluicemq.contracts.ordering:TopicPartitioner.for_producer",
                 "return BY_RECORD_KEY",
                 "return uuid.uuid4().int % self.partitions",
             )

@@ -10,7 +10,7 @@ FAULTS = {
         "`RecentSubscriptions` would bring the newer one afterwards, so that is removed too.",
         edits=[
             Edit(
-                "kafkaio.barrier:LogBarrier._answered",
+                "sluicemq.kafka_io.barrier:LogBarrier._answered",
                 "in ends.items()}",
                 'in ends.items() if "retained" not in _}',
             ),
@@ -29,7 +29,7 @@ FAULTS = {
         description="`RetainedView` keeps the older of two values.",
         edits=[
             Edit(
-                "contracts.retained_view:RetainedView.take",
+                "sluicemq.contracts.retained_view:RetainedView.take",
                 "known.offset > record.offset",
                 "known.offset < record.offset",
             )

@@ -46,7 +46,7 @@ FAULTS = {
         description="With neither `StallWatchdog` nor the superseded connections of `FencedWriter`, a gateway that "
         "resumes commits QoS 2 that its client has sent again elsewhere.",
         edits=[
-            Edit("telemetry.stall_watchdog:StallWatchdog.check", "> self._limit:", "> math.inf:"),
+            Edit("sluicemq.telemetry.stall_watchdog:StallWatchdog.check", "> self._limit:", "> math.inf:"),
             Edit(
                 "coordinator.publishing.node_transactions:NodeTransactions.recover",
                 "self._read_disconnects(reader)",
@@ -66,7 +66,7 @@ FAULTS = {
         description="Without the fence of `Loss`, a lost gateway keeps its producer and commits QoS 2 again. "
         "`StallWatchdog` and the owner's notice of the loss usually come first, so they are removed too.",
         edits=[
-            Edit("telemetry.stall_watchdog:StallWatchdog.check", "> self._limit:", "> math.inf:"),
+            Edit("sluicemq.telemetry.stall_watchdog:StallWatchdog.check", "> self._limit:", "> math.inf:"),
             Edit(
                 "coordinator.sessions.losses:NodeFences._fence",
                 "fencing_producer(self._kafka, node_transactional_id(self._topics, node))",

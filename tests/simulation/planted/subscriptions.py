@@ -9,7 +9,7 @@ FAULTS = {
         description="`LogBarrier` does not wait for the subscription log, so a publish lacks the newest routes.",
         edits=[
             Edit(
-                "kafkaio.barrier:LogBarrier._answered",
+                "sluicemq.kafka_io.barrier:LogBarrier._answered",
                 "in ends.items()}",
                 'in ends.items() if "subscriptions" not in _}',
             )

@@ -14,7 +14,6 @@ import pytest
 from pyspark.sql import DataFrame, SparkSession
 
 import sluicemq.spark as mqtt
-from contracts import publish_record
 from routing.pipeline import route
 from routing.replay.replay import Replay
 from sinks.archive.commits import Commits, DataFile
@@ -25,6 +24,7 @@ from sinks.archive.parquet import ParquetArchive
 from sinks.archive.retention import expire_hours
 from sinks.errors import SinkFailedError
 from sinks.supervision import Supervisor
+from sluicemq.contracts import publish_record
 from sluicemq.formats.archive import PARTITION_COLUMNS, PLAIN_COLUMNS, RAW_COLUMNS
 from sluicemq.formats.topics import Shape
 from tests.job_process import kill_jvm

@@ -16,11 +16,11 @@ from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 
 from admin.stack.jars import delta_jars
-from contracts.kafka_topics import KafkaTopics
 from routing.errors import ReplayError
 from routing.replay.replay import Replay
 from sinks.archive.job import Settings, supervised
 from sinks.errors import DeltaMissingError
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.archive import DELTA_LOG, ArchiveFormat
 from sluicemq.formats.positions import EARLIEST, LATEST
 from tests.job_process import kill_jvm

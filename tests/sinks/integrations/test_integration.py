@@ -3,12 +3,12 @@
 import threading
 from unittest.mock import MagicMock, Mock
 
-from configuration.integrations.kafka import FromKafka
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import KafkaConnection
 from sinks.integrations.integration import Integration
 from sinks.integrations.query import Context
-from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.configuration.integrations.kafka import FromKafka
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import KafkaConnection
 
 
 def test_it_is_retried_and_shown_without_the_password(tmp_path, monkeypatch, caplog):
@@ -24,7 +24,7 @@ def test_it_is_retried_and_shown_without_the_password(tmp_path, monkeypatch, cap
 
     monkeypatch.setattr(stopping, "wait", wait)
     error = RuntimeError("Job aborted\nCaused by: bad entry hunter2")
-    monkeypatch.setattr("kafkaio.integration_topic.Offsets", Mock(side_effect=error))
+    monkeypatch.setattr("sluicemq.kafka_io.integration_topic.Offsets", Mock(side_effect=error))
     table = FromKafka(topic="t", mqtt_topic="t", servers="far.invalid:1", kafka_config=config)
     integration = Integration(
         "in", table, Context(KafkaConnection("own.invalid:1"), KafkaTopics(), tmp_path), stopping

@@ -12,15 +12,15 @@ from confluent_kafka import Producer
 from admin.errors import AdminError
 from admin.integrations.kafka_check import check_kafka
 from admin.stack import kafka as embedded
-from configuration.integrations.kafka import ToKafka
-from contracts import state_record
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio import KafkaConnection
 from sinks.integrations.job import STARTED
+from sluicemq.configuration.integrations.kafka import ToKafka
+from sluicemq.contracts import state_record
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.kafka_io import KafkaConnection
 from tests.job_process import kill_jvm
-from tests.library.messages import inbox
 from tests.routing.broker import Broker
 from tests.sinks.process import sink_process
+from tests.sluicemq.spark.messages import inbox
 
 pytestmark = pytest.mark.integration
 

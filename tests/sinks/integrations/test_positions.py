@@ -6,8 +6,8 @@ import pytest
 
 from sinks.errors import SinkError
 from sinks.integrations.positions import PositionFile, locked_folder
-from sluicemq.kafka.errors import KafkaNotReadyError
-from telemetry.integrations import IntegrationStats
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.telemetry.integrations import IntegrationStats
 
 
 @dataclass

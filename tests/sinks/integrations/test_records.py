@@ -4,11 +4,11 @@ import itertools
 
 import pytest
 
-from configuration.integrations.kafka import FromKafka, ToKafka
-from contracts.publish_record import MessageProperties, PublishRecord, decode, encode_headers
 from sinks.integrations.records import Limits, encode_for_inbox, encode_for_kafka
+from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, decode, encode_headers
 from sluicemq.formats.topics import stays_within_level
-from tests.library.messages import CAME_AT, records
+from tests.sluicemq.spark.messages import CAME_AT, records
 
 pytestmark = pytest.mark.integration
 

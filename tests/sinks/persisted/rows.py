@@ -5,9 +5,9 @@ from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_record import EventKind, encode_event, encode_list_key
-from contracts.routed_record import TOPIC, encode_id
 from sinks.persisted.records import COLUMNS
+from sluicemq.contracts.persisted_record import EventKind, encode_event, encode_list_key
+from sluicemq.contracts.routed_record import TOPIC, encode_id
 from sluicemq.formats import headers as h
 
 Row = dict[str, Any]

@@ -8,20 +8,20 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts.persisted_log import PartitionFold
-from contracts.persisted_record import EVENT, EventKind, Message, decode_all
-from contracts.probe_record import is_answer
-from contracts.retained_record import COPIES
-from contracts.routed_record import RULES, TOPIC, decode_route, encode_id
 from sinks.outcomes import decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.cancelling import cancel_acknowledged
 from sinks.persisted.folding import FoldTask, fold_partitions
+from sluicemq.contracts.persisted_log import PartitionFold
+from sluicemq.contracts.persisted_record import EVENT, EventKind, Message, decode_all
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.retained_record import COPIES
+from sluicemq.contracts.routed_record import RULES, TOPIC, decode_route, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
-from stores import StoreUnavailableError
-from telemetry.drop_ranking import DropRanking
+from sluicemq.stores import StoreUnavailableError
+from sluicemq.telemetry.drop_ranking import DropRanking
 from tests.seeds import seeds
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
 

@@ -8,16 +8,16 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from contracts.persisted_record import EventKind
 from sinks import supervision
 from sinks.metrics import SinkCollector
 from sinks.persisted import folding
-from stores import Limits, open_store
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.stores import Limits, open_store
 from tests.sinks.persisted.rows import PARTITION, event, message
 from tests.sinks.persisted.test_store_faults import Log, Sink
-from tests.stores.faults import RedisFaults
-from tests.stores.rows import offsets
-from tests.stores.servers import running
+from tests.sluicemq.stores.faults import RedisFaults
+from tests.sluicemq.stores.rows import offsets
+from tests.sluicemq.stores.servers import running
 
 DAY = 86_400
 

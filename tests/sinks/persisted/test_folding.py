@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from contracts.persisted_log import PartitionBatch, PartitionFold
-from contracts.persisted_record import EventKind
 from sinks.outcomes import Outcome, WriteFailure, decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.store import StoreSettings
+from sluicemq.contracts.persisted_log import PartitionBatch, PartitionFold
+from sluicemq.contracts.persisted_record import EventKind
 from sluicemq.formats.message_table import PROBE_KEY
-from stores import Store, StoreUnavailableError
-from telemetry.drop_ranking import DropRanking
+from sluicemq.stores import Store, StoreUnavailableError
+from sluicemq.telemetry.drop_ranking import DropRanking
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
 from tests.sinks.running import close_cached_store
 

@@ -11,21 +11,21 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.persisted_record import EventKind
-from contracts.routed_record import encode_id
 from coordinator.forwarding.backlog import Backlog, Room
 from coordinator.forwarding.ranges import OffsetRangeReader
-from kafkaio import Message
 from sinks.errors import PositionLostError
 from sinks.persisted import folding
 from sinks.persisted.destination import PersistedDestination
 from sinks.progress import Progress
 from sinks.supervision import check_positions
-from stores import Limits, open_store
-from stores.redis import RedisStore
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.contracts.routed_record import encode_id
+from sluicemq.kafka_io import Message
+from sluicemq.stores import Limits, open_store
+from sluicemq.stores.redis import RedisStore
 from tests.sinks.persisted.rows import PARTITION, arrow, event, row
-from tests.stores.faults import RedisFaults, SqlFaults
-from tests.stores.servers import POSTGRESQL, running
+from tests.sluicemq.stores.faults import RedisFaults, SqlFaults
+from tests.sluicemq.stores.servers import POSTGRESQL, running
 
 CLIENTS = "abc"
 STEPS = 30

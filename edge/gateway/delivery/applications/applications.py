@@ -4,9 +4,6 @@ import logging
 from collections.abc import Callable
 from functools import partial
 
-from contracts.application_progress import Progress
-from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
-from contracts.session_event import ApplicationProgress, Granted
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
@@ -18,6 +15,9 @@ from edge.gateway.delivery.read_ahead import DeliveryMemory, read_ahead_limits
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.states import State
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
+from sluicemq.contracts.session_event import ApplicationProgress, Granted
 
 log = logging.getLogger(__name__)
 

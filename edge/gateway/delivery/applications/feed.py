@@ -9,13 +9,6 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
-from contracts import probe_record
-from contracts.application_progress import Progress
-from contracts.integration_session import IN_FLIGHT_BYTES, KEEP_CODE
-from contracts.persisted_record import Message
-from contracts.read_ahead import ReadAheadBudget
-from contracts.routed_record import decode_route
-from contracts.shared_record import is_of_dispatcher
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.large_writes import claim_for
@@ -24,11 +17,18 @@ from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.pacing import Pace
-from kafkaio import Message as KafkaMessage
-from kafkaio.gaps import may_be_gap
-from kafkaio.records import position_of, record_headers
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.integration_session import IN_FLIGHT_BYTES, KEEP_CODE
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.read_ahead import ReadAheadBudget
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.shared_record import is_of_dispatcher
 from sluicemq.formats.errors import RecordError
-from telemetry.counters import Counters
+from sluicemq.kafka_io import Message as KafkaMessage
+from sluicemq.kafka_io.gaps import may_be_gap
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -7,9 +7,9 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
-from contracts.link.port import Done, Result
-from contracts.session_event import ApplicationProgress, SessionEvent
 from edge.gateway.delivery.applications.reading import Reading
+from sluicemq.contracts.link.port import Done, Result
+from sluicemq.contracts.session_event import ApplicationProgress, SessionEvent
 
 INTERVAL = 0.1
 """Seconds between reports; after a crash, the messages of this period are resent with DUP."""

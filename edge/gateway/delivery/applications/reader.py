@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol
 
-from kafkaio import Kafka, KafkaError, Message, TopicPartition
-from kafkaio.batches import Batch, offset_of
-from kafkaio.clients import PREFETCHED_RECORDS
-from kafkaio.reader import Change, LogReader
-from telemetry.background import watched
+from sluicemq.kafka_io import Kafka, KafkaError, Message, TopicPartition
+from sluicemq.kafka_io.batches import Batch, offset_of
+from sluicemq.kafka_io.clients import PREFETCHED_RECORDS
+from sluicemq.kafka_io.reader import Change, LogReader
+from sluicemq.telemetry.background import watched
 
 log = logging.getLogger(__name__)
 

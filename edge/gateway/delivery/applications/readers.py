@@ -4,7 +4,7 @@ import asyncio
 
 from edge.gateway.delivery.applications.reader import Reader, RecordHandler
 from edge.gateway.link.tuning import consumer_settings
-from sluicemq.kafka.connection import KafkaConnection
+from sluicemq.kafka_config.connection import KafkaConnection
 
 TOPICS_PER_READER = 500
 """A consumer has about five threads, but each of its fetches names all its topics."""

@@ -11,10 +11,10 @@ connection that reads again from the floor finds the same duplicates.
 from collections import deque
 from enum import Enum, auto
 
-from contracts.application_progress import Progress, offsets_of, ranges_of, unfinished
-from contracts.persisted_log import Repeats
-from contracts.routed_record import Route
-from contracts.shared_record import is_group
+from sluicemq.contracts.application_progress import Progress, offsets_of, ranges_of, unfinished
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.contracts.routed_record import Route
+from sluicemq.contracts.shared_record import is_group
 
 _NO_CLIENT = ""  # a topic has one client, so deduplication needs no client id
 

@@ -5,12 +5,12 @@ A PUBREL waits for its PUBREC's record. Nothing normally waits for that of a PUB
 
 from collections.abc import Callable, Iterable
 
-from contracts import persisted_record
-from contracts.link.port import Link, Log, Result
-from contracts.persisted_record import EventKind
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
-from kafkaio.batching import EXCHANGE_PAUSES, UNHURRIED, Batcher
+from sluicemq.contracts import persisted_record
+from sluicemq.contracts.link.port import Link, Log, Result
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.kafka_io.batching import EXCHANGE_PAUSES, UNHURRIED, Batcher
 
 # A killed node's successor repeats what is not written. So a busy client's acknowledgements wait less than `UNHURRIED`.
 _BUSY_OFFSETS, _BUSY_SECONDS = 8, 0.05

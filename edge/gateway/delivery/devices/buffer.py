@@ -5,12 +5,12 @@ from collections.abc import Callable
 
 from pyroaring import BitMap64
 
-from contracts.client_offsets import advance_offsets, rewind_offsets
-from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery, Resume
-from contracts.persisted_record import Message
-from contracts.read_ahead import ReadAheadBudget
-from contracts.wall_clock import epoch_ms
 from edge.gateway.delivery.read_ahead import ReadAhead
+from sluicemq.contracts.client_offsets import advance_offsets, rewind_offsets
+from sluicemq.contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery, Resume
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.read_ahead import ReadAheadBudget
+from sluicemq.contracts.wall_clock import epoch_ms
 
 WINDOW_MESSAGES, WINDOW_BYTES = 2_000, 4 << 20
 """Enough to cover a slow round trip, and little enough that one backlog does not monopolize the downlink."""

@@ -5,7 +5,6 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import count
 
-from contracts.persisted_record import Message
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
@@ -17,6 +16,7 @@ from edge.gateway.delivery.devices.turns import Turns
 from edge.gateway.delivery.feeds import Feeds
 from edge.gateway.delivery.read_ahead import DeliveryMemory, read_ahead_limits
 from edge.gateway.matching.local import LocalSubscriptions
+from sluicemq.contracts.persisted_record import Message
 
 _CONFIRMATION_TIMEOUT = 2.0  # seconds; without a forwarder, a client still gets its CONNACK
 

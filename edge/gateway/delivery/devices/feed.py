@@ -8,13 +8,13 @@ import math
 from collections.abc import Callable, Collection
 from itertools import islice
 
-from contracts.persisted_record import Message
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.large_writes import claim_for
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
+from sluicemq.contracts.persisted_record import Message
 
 
 class Feed:

@@ -1,13 +1,13 @@
-"""The edge's end of its stream with one partition's forwarder (`contracts.link.forwarding`)."""
+"""The edge's end of its stream with one partition's forwarder (`sluicemq.contracts.link.forwarding`)."""
 
 import asyncio
 import logging
 
-from contracts.link.forwarding import RESET, Command, Detach, Frame, Page, StreamRequest
-from contracts.link.pages import decode_page
-from contracts.link.port import Link
-from contracts.shared_payloads import RecentlyUsed
 from edge.gateway.delivery.devices.buffer import Buffer
+from sluicemq.contracts.link.forwarding import RESET, Command, Detach, Frame, Page, StreamRequest
+from sluicemq.contracts.link.pages import decode_page
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.shared_payloads import RecentlyUsed
 from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)

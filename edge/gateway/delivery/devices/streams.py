@@ -5,20 +5,20 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from contracts.link import messages
-from contracts.link.forwarding import Frame, GetPersistedPartitions, PersistedPartitions
-from contracts.link.messages import CoordinatorChanged
-from contracts.partitioner import partition_of
-from contracts.persisted_record import encode_key
-from contracts.shared_payloads import RecentlyUsed
-from contracts.shared_record import SOURCES
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.stream import Stream
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.tracing.tracing import Tracing
-from kafkaio import Message
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.forwarding import Frame, GetPersistedPartitions, PersistedPartitions
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import encode_key
+from sluicemq.contracts.shared_payloads import RecentlyUsed
+from sluicemq.contracts.shared_record import SOURCES
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io import Message
 
 log = logging.getLogger(__name__)
 

@@ -9,10 +9,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from contracts.link.port import FENCED, Done, Result
-from contracts.session_event import ConnectionEnded as Ended
-from contracts.session_event import ConnectRequested, DisconnectWanted, ExchangeReleased, Granted, Rejected
-from contracts.will_record import Will
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 from edge.gateway.connections.registry import ConnectionRegistry
@@ -28,8 +24,18 @@ from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.contracts.link.port import FENCED, Done, Result
+from sluicemq.contracts.session_event import ConnectionEnded as Ended
+from sluicemq.contracts.session_event import (
+    ConnectRequested,
+    DisconnectWanted,
+    ExchangeReleased,
+    Granted,
+    Rejected,
+)
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.topics import DELAYED_PREFIX
-from telemetry.background import watched
+from sluicemq.telemetry.background import watched
 
 _FINAL_ACKS = 1.0  # seconds that a disconnect waits for the spool, so that the client need not resend
 _POLL = 0.02  # seconds

@@ -2,11 +2,11 @@
 
 from collections import OrderedDict
 
-from contracts import typed_json
-from contracts.login import NO_LOGIN, Login
-from contracts.session_event import NEVER
-from contracts.wall_clock import machine_ms
 from edge.gateway.spool.spool import Spool
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.login import NO_LOGIN, Login
+from sluicemq.contracts.session_event import NEVER
+from sluicemq.contracts.wall_clock import machine_ms
 
 _PREFIX = "session/"
 _LOCAL = "local-session/"

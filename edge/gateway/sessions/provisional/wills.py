@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import msgspec
 
-from contracts import publish_record
-from contracts.link.port import InboundMessage, Result
-from contracts.wall_clock import epoch_ms
-from contracts.will_record import Will
 from edge.gateway.spool.spool import Spool
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.contracts.will_record import Will
 
 _PREFIX = "will/"
 _LIMIT = 64 << 20  # bytes of the wills of closed connections, which no socket limit bounds

@@ -8,10 +8,10 @@ from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from contracts.link.messages import CoordinatorChanged
-from contracts.link.port import Link
-from contracts.link.retained import ReadRetained, RetainedMissed, Snapshot, filter_weight
 from edge.gateway.subscriptions.retained.reading import FilterLookup
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.retained import ReadRetained, RetainedMissed, Snapshot, filter_weight
 
 _REMEMBERED = 20_000  # subscriptions, as at the coordinator
 RACE_SECONDS = 120.0

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from functools import partial
 from itertools import islice
 
-from contracts.link.retained import RetainedCopy
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
@@ -18,7 +17,8 @@ from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.states import State
-from telemetry.counters import Counters
+from sluicemq.contracts.link.retained import RetainedCopy
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -17,8 +17,8 @@ from enum import Enum, auto
 from functools import partial
 from weakref import WeakValueDictionary
 
-from contracts.retained_record import is_later
 from edge.gateway.matching.local import Subscription
+from sluicemq.contracts.retained_record import is_later
 
 _REMEMBERED = 10_000
 """(filter, topic) pairs whose newest live message with RETAIN is remembered, plus one per retained message."""

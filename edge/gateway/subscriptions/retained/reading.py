@@ -11,8 +11,12 @@ from weakref import WeakValueDictionary
 from msgspec.structs import replace
 from pyroaring import BitMap64
 
-from contracts.link.port import Link
-from contracts.link.retained import (
+from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.outgoing import outgoing_message
+from edge.gateway.subscriptions.retained.order import Kind, LiveOrder
+from edge.mqtt.message import SHARED_BYTES, OutgoingMessage
+from sluicemq.contracts.link.port import Link
+from sluicemq.contracts.link.retained import (
     MAX_PAGE_BYTES,
     CancelRetainedRead,
     NextRetainedPage,
@@ -21,11 +25,7 @@ from contracts.link.retained import (
     RetainedPage,
     Snapshot,
 )
-from contracts.publish_record import NO_PROPERTIES, PublishRecord
-from edge.gateway.connections.connection import Connection
-from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.subscriptions.retained.order import Kind, LiveOrder
-from edge.mqtt.message import SHARED_BYTES, OutgoingMessage
+from sluicemq.contracts.publish_record import NO_PROPERTIES, PublishRecord
 
 # Divided among the open reads, so that many subscribers do not crowd out other answers.
 _SHARED_BYTES = 2 << 20

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from contracts.shared_record import is_group
 from edge.gateway.matching.local import LocalSubscriptions
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.topics import overlaps
 
 _MAX_COMPARED = 100  # filters; comparing every pair of many more would hold up the node

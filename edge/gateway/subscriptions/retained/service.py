@@ -12,16 +12,6 @@ from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
-from contracts.link.port import Link, Result
-from contracts.link.retained import (
-    CancelRetainedRead,
-    PrepareRetainedRead,
-    ReadRetained,
-    RetainedFilter,
-    RetainedPage,
-)
-from contracts.session_event import APPLICATION, SentValue
-from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.held_messages import HeldMessages
 from edge.gateway.matching.local import LocalSubscriptions
@@ -34,7 +24,17 @@ from edge.gateway.subscriptions.retained.successors import Successors
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.states import State
-from telemetry.counters import Counters
+from sluicemq.contracts.link.port import Link, Result
+from sluicemq.contracts.link.retained import (
+    CancelRetainedRead,
+    PrepareRetainedRead,
+    ReadRetained,
+    RetainedFilter,
+    RetainedPage,
+)
+from sluicemq.contracts.session_event import APPLICATION, SentValue
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.telemetry.counters import Counters
 
 _ONLY_IF_NEW, _NEVER = 1, 2
 """Retain Handling: 0 is always (section 3.8.3.1)."""

@@ -8,26 +8,6 @@ from types import SimpleNamespace
 import pytest
 from confluent_kafka import Message, TopicPartition
 
-from contracts import persisted_record, session_event
-from contracts.application_progress import Progress
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.port import Result
-from contracts.persisted_log import PartitionFold
-from contracts.record_format import NEWEST_FORMAT
-from contracts.routed_record import decode_route
-from contracts.session_event import (
-    APPLICATION,
-    DEVICE,
-    NEVER,
-    ApplicationProgress,
-    ConnectionEnded,
-    ConnectRequested,
-    Subscribed,
-    Unsubscribed,
-)
-from contracts.session_subscriptions import record_of
-from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
-from contracts.tenant_record import TenantRecords
 from coordinator.forwarding.backlogs import Backlogs
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.sessions import owner, transactions
@@ -38,11 +18,31 @@ from coordinator.subscriptions.groups import ShareGroups
 from coordinator.subscriptions.tombstones import RecentTombstones
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing
-from kafkaio import KafkaException
-from kafkaio.groups.role import GroupBatch, Takeover
-from sluicemq.kafka.timeouts import RoundTrip
-from stores.errors import StoreUnavailableError
-from telemetry.counters import Counters
+from sluicemq.contracts import persisted_record, session_event
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.persisted_log import PartitionFold
+from sluicemq.contracts.record_format import NEWEST_FORMAT
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.session_event import (
+    APPLICATION,
+    DEVICE,
+    NEVER,
+    ApplicationProgress,
+    ConnectionEnded,
+    ConnectRequested,
+    Subscribed,
+    Unsubscribed,
+)
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
+from sluicemq.contracts.tenant_record import TenantRecords
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.groups.role import GroupBatch, Takeover
+from sluicemq.stores.errors import StoreUnavailableError
+from sluicemq.telemetry.counters import Counters
 
 TOPICS = KafkaTopics()
 GROUP = "$share/g/t"

@@ -5,9 +5,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts import session_event, session_record
-from contracts.persisted_record import EventKind, encode_event
-from contracts.session_event import (
+from coordinator.sessions.effects import RemoveTopic
+from sluicemq.contracts import session_event, session_record
+from sluicemq.contracts.persisted_record import EventKind, encode_event
+from sluicemq.contracts.session_event import (
     APPLICATION,
     CHANGE,
     DEVICE,
@@ -17,12 +18,11 @@ from contracts.session_event import (
     Subscribed,
     Subscription,
 )
-from coordinator.sessions.effects import RemoveTopic
-from kafkaio import KafkaException
-from kafkaio.topic_cache import MISSING
 from sluicemq.formats.errors import RecordError
-from stores import Limits, open_store
-from stores.errors import StoreUnavailableError
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.topic_cache import MISSING
+from sluicemq.stores import Limits, open_store
+from sluicemq.stores.errors import StoreUnavailableError
 from tests.coordinator.sessions.returns.members import GROUP, TOPICS, Connection, Members, without_kafka  # noqa: F401
 from tests.coordinator.shares.test_dispatch import message
 

@@ -1,9 +1,9 @@
 """Deduplication and dispatch for application share groups."""
 
-from contracts.application_shares import SOURCES, GroupDeduplication
-from contracts.share_strategies import UNKNOWN, Origin
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
+from sluicemq.contracts.application_shares import SOURCES, GroupDeduplication
+from sluicemq.contracts.share_strategies import UNKNOWN, Origin
 from sluicemq.formats.message_table import PROBE_KEY
 
 

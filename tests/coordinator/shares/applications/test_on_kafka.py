@@ -13,12 +13,12 @@ from confluent_kafka.admin import AdminClient
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from contracts.application_shares import consumer_group, share_target
 from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
-from kafkaio.destinations import Destinations
-from kafkaio.topics import create_topics
-from kafkaio.transactions import Transaction
+from sluicemq.contracts.application_shares import consumer_group, share_target
+from sluicemq.kafka_io.destinations import Destinations
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.kafka_io.transactions import Transaction
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import eventually
 from tests.live.raw import Raw, raw_connection

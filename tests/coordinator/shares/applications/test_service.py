@@ -5,13 +5,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link import messages
-from contracts.link.leases import Fence
 from coordinator.services import Services
 from coordinator.shares.applications import service
 from coordinator.subscriptions.groups import ShareGroups
 from edge.gateway.subscriptions.share_members import ShareMembers
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.leases import Fence
 from sluicemq.formats.errors import RecordError
 from tests.edge.gateway.subscriptions.harness import FakeClient, idle
 from tests.links import FakeLink

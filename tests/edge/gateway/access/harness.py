@@ -12,11 +12,11 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import return_code
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from identity.answers import NO_RULES, Answer, ClientType, Rules, Success
-from identity.attempt import ConnectAttempt
-from identity.chain import Chain, Provider
-from identity.database import Database
-from telemetry.counters import Counters
+from sluicemq.identity.answers import NO_RULES, Answer, ClientType, Rules, Success
+from sluicemq.identity.attempt import ConnectAttempt
+from sluicemq.identity.chain import Chain, Provider
+from sluicemq.identity.database import Database
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.sessions.test_clients import Harness
 from tests.edge.mqtt.test_reading import read_all
 

@@ -8,15 +8,15 @@ import pytest
 from edge.gateway.access.access import open_access
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.answers import ClientType, Rules
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.errors import DatabaseUrlError, InvalidError
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from identity.unauthorized import UnauthorizedClients
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.errors import DatabaseUrlError, InvalidError
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.unauthorized import UnauthorizedClients
 from tests.edge.gateway.access.harness import V3_1_1, V5, Guarded
 from tests.live.peers import eventually
 

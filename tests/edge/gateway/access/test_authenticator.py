@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from contracts.session_event import APPLICATION, ConnectRequested
 from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.answers import ClientType, Failure, Rules, Skipped, Success
+from sluicemq.contracts.session_event import APPLICATION, ConnectRequested
+from sluicemq.identity.answers import ClientType, Failure, Rules, Skipped, Success
 from tests.edge.gateway.access.harness import V3_1_1, V5, FakeProvider, Guarded, Quick, allowing, turns, until
 
 SUCCESS = Success(ClientType.DEVICE, Rules(), "test")

@@ -5,16 +5,16 @@ from pathlib import Path
 
 import pytest
 
-from contracts.state_record import Authentication
 from edge.gateway.access.access import open_access
 from edge.mqtt.states import State
-from identity.answers import NO_RULES, ClientType, Failure, Success
-from identity.chain import Chain
-from identity.credentials import BasicCredentials
-from identity.database import Database, open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from identity.stored_providers import StoredProviders
+from sluicemq.contracts.state_record import Authentication
+from sluicemq.identity.answers import NO_RULES, ClientType, Failure, Success
+from sluicemq.identity.chain import Chain
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.stored_providers import StoredProviders
 from tests.edge.gateway.access.harness import FakeProvider, Guarded, Quick
 
 BAD_USER_NAME_OR_PASSWORD, NOT_AUTHORIZED = 0x86, 0x87

@@ -10,12 +10,12 @@ from edge.gateway.limits.rate import take
 from edge.gateway.settings.config import GatewayConfig
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.basic import BasicProvider
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.limits import Limits
-from identity.providers.basic import BasicInThreads
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.basic import BasicProvider
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.limits import Limits
+from sluicemq.identity.providers.basic import BasicInThreads
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.edge.gateway.access.harness import V3_1_1, Guarded, allowing
 from tests.edge.gateway.access.test_identity_watcher import look
 

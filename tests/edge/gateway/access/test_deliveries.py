@@ -5,8 +5,8 @@ import pytest
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import PubAck
 from edge.mqtt.writing import write_packet
-from identity.answers import Rules
 from sluicemq.formats.mount_points import MountPoint
+from sluicemq.identity.answers import Rules
 from tests.edge.gateway.access.test_withholding import admit
 from tests.edge.gateway.delivery import test_fanout as fanout
 from tests.edge.gateway.delivery.applications import test_feed as application

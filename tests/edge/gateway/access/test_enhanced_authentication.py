@@ -11,10 +11,10 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from identity.answers import ClientType, Rules
-from identity.credentials import ScramCredentials
-from identity.passwords import scram_verifiers
-from identity.providers.scram import ScramProvider
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.credentials import ScramCredentials
+from sluicemq.identity.passwords import scram_verifiers
+from sluicemq.identity.providers.scram import ScramProvider
 from tests.edge.gateway.access.harness import V5, Guarded, until
 
 METHOD = "SCRAM-SHA-256"

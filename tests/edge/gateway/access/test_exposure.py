@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.state_record import Authentication
 from edge.gateway.access.exposure import Exposure
 from edge.gateway.listeners.settings import ListenerSettings
+from sluicemq.contracts.state_record import Authentication
 
 
 @pytest.mark.parametrize(

@@ -12,16 +12,16 @@ from edge.mqtt.packets import Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.answers import ClientType, Rules, Success
-from identity.attempt import ConnectAttempt
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.credentials import BasicCredentials
-from identity.database import Database, open_database
-from identity.errors import DatabaseUnavailableError
-from identity.rules import Permissions
-from identity.stored_credentials import StoredCredentials
-from identity.unauthorized import UnauthorizedClients
+from sluicemq.identity.answers import ClientType, Rules, Success
+from sluicemq.identity.attempt import ConnectAttempt
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.errors import DatabaseUnavailableError
+from sluicemq.identity.rules import Permissions
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.unauthorized import UnauthorizedClients
 from tests.edge.gateway.access.harness import V3_1_1, V5, Guarded, Quick, until
 
 UP = Rules(publish=("up/.*",), subscribe=("down/.*",))

@@ -18,18 +18,18 @@ from edge.mqtt.packets import Auth, ConnAck, Connect, Packet, Publish, Subscribe
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
-from identity.answers import ClientType, Rules
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.credentials import BasicCredentials, ScramCredentials
-from identity.database import Database, open_database
-from identity.limits import Limits
-from identity.passwords import hash_password, scram_verifiers
-from identity.stored_credentials import StoredCredentials
-from identity.unauthorized import UnauthorizedClients
-from kafkaio import TopicPartition
-from kafkaio.batches import poll_batch
-from kafkaio.clients import new_consumer
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import BasicCredentials, ScramCredentials
+from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.limits import Limits
+from sluicemq.identity.passwords import hash_password, scram_verifiers
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.unauthorized import UnauthorizedClients
+from sluicemq.kafka_io import TopicPartition
+from sluicemq.kafka_io.batches import poll_batch
+from sluicemq.kafka_io.clients import new_consumer
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import V3_1_1, V5, Peer, eventually, within
 from tests.live.raw import Raw, raw_connection

@@ -4,10 +4,10 @@ from typing import cast
 
 import pytest
 
-from contracts.session_event import Granted, Subscribed, Subscription, Unsubscribed
 from edge.gateway.connections.connection import Connection
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived
+from sluicemq.contracts.session_event import Granted, Subscribed, Subscription, Unsubscribed
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness
 
 

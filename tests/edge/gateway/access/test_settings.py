@@ -38,7 +38,8 @@ def test_the_database_password_is_hidden() -> None:
 def test_identity_code_is_not_loaded_without_access_control() -> None:
     code = (
         "import sys, edge.gateway.gateway; "
-        "print([n for n in ('identity.settings', 'argon2', 'jwt', 're2', 'httpx', 'scramp') if n in sys.modules])"
+        "print([n for n in ('sluicemq.identity.settings', 'argon2', 'jwt', 're2', 'httpx', 'scramp')"
+        " if n in sys.modules])"
     )
     done = subprocess.run(
         [sys.executable, "-c", code], capture_output=True, text=True, check=True, env=dict(os.environ)

@@ -7,15 +7,15 @@ import pytest
 
 from edge.gateway.access.access import open_access
 from edge.mqtt.states import State
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.credentials import ANONYMOUS, BasicCredentials
-from identity.database import open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from identity.unauthorized import UnauthorizedClients
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import ANONYMOUS, BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.unauthorized import UnauthorizedClients
 from tests.edge.gateway.access.harness import Guarded
-from tests.identity.hashing import cheap_hashes
+from tests.sluicemq.identity.hashing import cheap_hashes
 
 pytestmark = pytest.mark.integration
 

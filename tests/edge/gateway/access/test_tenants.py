@@ -6,7 +6,7 @@ import pytest
 
 from edge.mqtt.packets import Will
 from edge.mqtt.reason_codes import ReasonCode
-from identity.answers import NO_RULES, ClientType, Success
+from sluicemq.identity.answers import NO_RULES, ClientType, Success
 from tests.edge.gateway.access.harness import FakeProvider, Guarded, Quick, until
 
 ANYBODY = Success(ClientType.DEVICE, NO_RULES, "test")

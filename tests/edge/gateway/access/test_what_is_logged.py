@@ -8,14 +8,14 @@ import pytest
 from edge.client import ConnectionLostError
 from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
-from identity.answers import Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from tests.identity.hashing import cheap_hashes
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.live.peers import V3_1_1, V5, Peer
 from tests.live.raw import raw_connection
+from tests.sluicemq.identity.hashing import cheap_hashes
 
 pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 

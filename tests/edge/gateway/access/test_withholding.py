@@ -7,10 +7,10 @@ import pytest
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.identities import Identity
 from edge.gateway.matching.local import Subscription
-from identity.answers import NO_RULES, Rules
-from identity.errors import InvalidError
-from identity.filter_rules import WITHHOLD
-from identity.rules import Permissions, check_rules
+from sluicemq.identity.answers import NO_RULES, Rules
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.filter_rules import WITHHOLD
+from sluicemq.identity.rules import Permissions, check_rules
 from tests.edge.gateway.delivery import test_fanout as fanout
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.subscriptions.retained import harness as retained

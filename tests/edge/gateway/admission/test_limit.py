@@ -6,7 +6,7 @@ from statistics import median
 import pytest
 
 from edge.gateway.admission.limit import HIGHEST, INITIAL, ConnectLimit
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.kafka_config.timeouts import RoundTrip
 
 
 def new_limit(round_trip=0.002):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from contracts.link.port import FENCED, Result
 from edge.gateway.connections.pending_records import PendingRecords
+from sluicemq.contracts.link.port import FENCED, Result
 
 
 class Setting:

@@ -4,9 +4,14 @@ import random
 
 import pytest
 
-from contracts.link.port import Result
-from contracts.session_event import ExchangeConfirmed, ExchangeReleased, ExchangesChanged, decode_event
 from edge.gateway.connections.session_events import SessionEvents
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.session_event import (
+    ExchangeConfirmed,
+    ExchangeReleased,
+    ExchangesChanged,
+    decode_event,
+)
 from tests.links import FakeLink
 
 

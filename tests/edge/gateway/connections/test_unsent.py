@@ -7,7 +7,7 @@ from edge.gateway.connections.unsent import UnsentBudget
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import PingReq, PingResp
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.connections.sockets import Socket
 
 PICTURE = b"0" * 400_000

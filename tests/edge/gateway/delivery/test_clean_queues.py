@@ -5,7 +5,7 @@ import asyncio
 from edge.gateway.delivery.clean_queues import CleanQueues
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.states import State
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 
 

@@ -12,8 +12,6 @@ from confluent_kafka import Message
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts import routed_record
-from contracts.publish_record import PublishRecord, encode_headers
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.limits.outflow import Outflow
@@ -25,10 +23,12 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
+from sluicemq.contracts import routed_record
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.formats.headers import FILTER, ID, Headers
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 from tests.edge.mqtt.connection_pair import packet_bytes
 from tests.edge.mqtt.test_reading import read_all
 

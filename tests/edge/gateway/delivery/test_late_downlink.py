@@ -3,9 +3,9 @@
 import pytest
 from confluent_kafka import Producer
 
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.routed_record import ROUTED_HEADERS, encode_id
-from kafkaio.reader import LogReader
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.routed_record import ROUTED_HEADERS, encode_id
+from sluicemq.kafka_io.reader import LogReader
 from tests.live.peers import Peer
 from tests.nodes import Cluster, Starting
 

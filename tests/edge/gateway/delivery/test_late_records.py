@@ -2,10 +2,10 @@
 
 import pytest
 
-from contracts.link.port import FENCED, Result
-from contracts.persisted_record import packet_id
-from contracts.publish_record import MessageProperties
 from edge.mqtt.packets import PubAck, PubComp, PubRec, PubRel
+from sluicemq.contracts.link.port import FENCED, Result
+from sluicemq.contracts.persisted_record import packet_id
+from sluicemq.contracts.publish_record import MessageProperties
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.delivery.devices import test_feed as device
 from tests.edge.gateway.delivery.devices.client import message

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from contracts.persisted_record import packet_id
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import PubComp, PubRel
+from sluicemq.contracts.persisted_record import packet_id
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.delivery.devices import test_feed as device
 from tests.edge.gateway.delivery.devices.client import message

@@ -7,12 +7,12 @@ from typing import cast
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.persisted_log import Repeats
-from contracts.persisted_record import Message
-from contracts.route_table import DEVICE, NODE, NODE0, routes_of, takes
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.route_table import DEVICE, NODE, NODE0, routes_of, takes
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from sluicemq.formats.topics import matches
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.edge.gateway.delivery.devices.test_feed import Setting as FeedSetting

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from contracts.link.publishing import ExchangesRecovered
-from contracts.session_event import APPLICATION, DEVICE, Granted, InboundExchange
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
+from sluicemq.contracts.link.publishing import ExchangesRecovered
+from sluicemq.contracts.session_event import APPLICATION, DEVICE, Granted, InboundExchange
 from tests.links import FakeLink
 
 GRANTED = Granted(

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from contracts.link.port import Result
-from contracts.shared_record import SOURCES
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.shared_record import SOURCES
 from tests.coordinator.forwarding.conftest import world  # noqa: F401
 from tests.coordinator.forwarding.harness import Edge
 from tests.edge.gateway.delivery.devices.client import message_headers

@@ -1,7 +1,7 @@
 """A node drops only the shared records that it has had."""
 
-from contracts.shared_record import RESERVED, SOURCES, STABLE_SOURCES
 from edge.gateway.delivery.fanout import ShareRepeats
+from sluicemq.contracts.shared_record import RESERVED, SOURCES, STABLE_SOURCES
 
 ONE, OTHER = STABLE_SOURCES[:2]
 

@@ -6,7 +6,6 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Message
 
-from contracts.shared_record import encode_headers
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
@@ -14,7 +13,8 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Disconnect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
-from telemetry.counters import Counters
+from sluicemq.contracts.shared_record import encode_headers
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.connection_pair import packet_bytes
 

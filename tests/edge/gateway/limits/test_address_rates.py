@@ -2,8 +2,8 @@
 
 import pytest
 
-from configuration.rates import Window
 from edge.gateway.limits.address_rates import AddressRates, origin_of
+from sluicemq.configuration.rates import Window
 
 
 @pytest.mark.parametrize(

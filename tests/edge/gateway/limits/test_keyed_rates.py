@@ -5,9 +5,9 @@ import gc
 from hypothesis import given
 from hypothesis import strategies as st
 
-from configuration.rates import Window
 from edge.gateway.limits.keyed_rates import KeyedRates
 from edge.gateway.limits.rate import take
+from sluicemq.configuration.rates import Window
 
 
 def test_a_key_that_returns_soon_keeps_its_remaining_allowance() -> None:

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from configuration.rates import Window, parse_windows
 from edge.gateway.limits.rate import Rate, take
+from sluicemq.configuration.rates import Window, parse_windows
 
 
 def test_rates_are_parsed() -> None:

@@ -3,10 +3,10 @@
 import pytest
 from pydantic import ValidationError
 
-from configuration.rates import Window
-from contracts.session_event import NEVER
 from edge.gateway.limits.settings import ExpiryLimits
 from edge.gateway.settings.config import GatewayConfig
+from sluicemq.configuration.rates import Window
+from sluicemq.contracts.session_event import NEVER
 
 
 def config(**fields: object) -> GatewayConfig:

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts import wall_clock
-from contracts.link.leases import ClusterInfo
 from edge.gateway.link import clock as clock_module
 from edge.gateway.link.clock import ClusterClock
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts import wall_clock
+from sluicemq.contracts.link.leases import ClusterInfo
+from sluicemq.kafka_config.timeouts import RoundTrip
 from tests.links import FakeLink
 
 HOUR_MS = 3_600_000

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
 from edge.gateway.link.downlinks import open_downlinks
-from kafkaio.clients import PREFETCHED_RECORDS, new_producer
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.clients import PREFETCHED_RECORDS, new_producer
+from sluicemq.kafka_io.topics import create_topics
 from tests.new_topics import await_leaders
 
 pytestmark = pytest.mark.integration

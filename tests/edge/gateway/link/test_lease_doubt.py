@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.link.port import FENCED, Result
 from edge.gateway.link.lease_doubt import LeaseDoubt
+from sluicemq.contracts.link.port import FENCED, Result
 
 
 @pytest.fixture

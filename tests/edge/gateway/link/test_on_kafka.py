@@ -9,9 +9,9 @@ from coordinator.intake.commits import Commits
 from edge.client import ConnectionLostError
 from edge.gateway.errors import DuplicateNodeError, LeaseExpiredError
 from edge.mqtt.packets import Will
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
 

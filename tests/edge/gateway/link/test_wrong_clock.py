@@ -13,11 +13,11 @@ from admin.stack.gateway import LISTENING, MqttAddress, gateway_part
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
-from contracts import publish_record
 from edge.mqtt.properties import Properties
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
+from sluicemq.contracts import publish_record
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.records import record_headers
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
 

@@ -24,8 +24,8 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.counters import Counters
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.telemetry.counters import Counters
 
 MESSAGE_BYTES = 4_096
 """The size limit of a WebSocket message."""

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
-from configuration.sections.listeners import ClientAuth
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
+from sluicemq.configuration.sections.listeners import ClientAuth
 from tests.edge.gateway.listeners.guarded.authority import Authority
 
 

@@ -8,10 +8,10 @@ from itertools import product
 import pytest
 from cryptography import x509
 
-from configuration.sections.listeners import ClientAuth
 from edge.gateway.connections.peer_chain import peer_chain
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
+from sluicemq.configuration.sections.listeners import ClientAuth
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import client_context
 

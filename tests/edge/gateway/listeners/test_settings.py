@@ -6,9 +6,9 @@ from typing import Any, cast
 import pytest
 from pydantic import SecretStr, ValidationError
 
-from configuration.sections.listeners import ClientAuth
 from edge.gateway.listeners.certificates import CertificateFiles
 from edge.gateway.settings.config import GatewayConfig
+from sluicemq.configuration.sections.listeners import ClientAuth
 
 
 def configured(monkeypatch: pytest.MonkeyPatch, **environment: str) -> GatewayConfig:

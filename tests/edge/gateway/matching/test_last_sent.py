@@ -2,13 +2,13 @@
 
 from msgspec.structs import replace
 
-from contracts.persisted_record import Message
-from contracts.retained_record import COPIES, SUBSCRIBED
-from contracts.session_event import ConnectionEnded, StoredHistory, decode_event, encode
-from contracts.wall_clock import epoch_ms
 from edge.gateway.matching import last_sent
 from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.matching.local import Subscription
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.retained_record import COPIES, SUBSCRIBED
+from sluicemq.contracts.session_event import ConnectionEnded, StoredHistory, decode_event, encode
+from sluicemq.contracts.wall_clock import epoch_ms
 
 
 def live(offset: int, topic: str = "t", filter: str = "#") -> Message:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.routed_record import RULE_STRIDE, RULES, Route
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import Overlaps, together
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, Route
 
 Q0, Q1, Q2 = Subscription(0), Subscription(1), Subscription(2)
 

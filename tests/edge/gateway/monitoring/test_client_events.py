@@ -10,15 +10,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.link.port import Result
 from edge.gateway.monitoring.client_details import ClientDetails
 from edge.gateway.monitoring.client_events import ClientEvents
 from edge.mqtt.events import ConnectionEnded
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.contracts.link.port import Result
 from sluicemq.formats.topics import matches, validate_topic
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 DETAILS = ClientDetails("c1", "ann", "10.0.0.7", 5, 30, True, 60, 1_000)
 

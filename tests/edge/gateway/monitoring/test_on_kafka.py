@@ -8,7 +8,7 @@ import pytest
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.cluster.nodes import nodes_of
 from admin.traces import Trace
-from telemetry.node.collector import GAUGES
+from sluicemq.telemetry.node.collector import GAUGES
 from tests.edge.gateway.link.test_on_kafka import published
 from tests.live.peers import Peer, eventually
 

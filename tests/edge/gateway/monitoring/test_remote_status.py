@@ -2,12 +2,12 @@
 
 import asyncio
 
-from contracts.link.leases import LeaseRenewed
-from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
-from contracts.link.publishing import AwaitRouter, RouterAnswered
 from coordinator.services import Services
 from edge.gateway.monitoring import remote_status
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.link.leases import LeaseRenewed
+from sluicemq.contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
+from sluicemq.contracts.link.publishing import AwaitRouter, RouterAnswered
+from sluicemq.kafka_config.timeouts import RoundTrip
 from tests.links import FakeLink
 
 

@@ -8,7 +8,7 @@ import pytest
 from bench.relay import KafkaRelay
 from edge.mqtt.packets import Will
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.health import Health, report
+from sluicemq.telemetry.health import Health, report
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.edge.gateway.link.test_on_kafka import published
 from tests.live.peers import V3_1_1, Peer, eventually, within

@@ -5,13 +5,13 @@ import socket
 import pytest
 
 from admin.stack.gateway import MqttAddress
-from configuration.errors import ConfigurationError
 from edge.client import ConnectionLostError
 from edge.gateway.access.access import load_providers
 from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig
-from identity.errors import DatabaseUnavailableError
-from sluicemq.kafka.errors import KafkaAccessError
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.identity.errors import DatabaseUnavailableError
+from sluicemq.kafka_config.errors import KafkaAccessError
 from tests.edge.gateway.offline.test_on_kafka import readiness
 from tests.live.peers import Peer, eventually
 

@@ -7,8 +7,6 @@ from types import SimpleNamespace
 
 from confluent_kafka import KafkaError
 
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
-from contracts.retained_view import RetainedView
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.publisher import Publisher
@@ -20,10 +18,12 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.states import State
-from identity.rules import Permissions
+from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from sluicemq.contracts.retained_view import RetainedView
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
-from telemetry.counters import Counters
+from sluicemq.identity.rules import Permissions
+from sluicemq.telemetry.counters import Counters
 from tests.links import FakeLink
 
 

@@ -5,16 +5,16 @@ import time
 import pytest
 from confluent_kafka import KafkaError
 
-from contracts import delayed_record
-from contracts.link.port import Result
-from contracts.partitioner import partition_of
 from edge.gateway.limits.rate import Rate, Window
 from edge.gateway.publish.admission import will_rejection
 from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
-from identity.answers import Rules
-from identity.rules import Permissions
+from sluicemq.contracts import delayed_record
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.rules import Permissions
 from tests.edge.gateway.publish.harness import Setting
 from tests.live.peers import eventually
 

@@ -3,11 +3,11 @@
 import pytest
 from confluent_kafka import KafkaError
 
-from contracts.link.port import FENCED, Result
-from contracts.session_event import ExchangeReleased
 from edge.gateway.publish.budgets import Budgets
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.link.port import FENCED, Result
+from sluicemq.contracts.session_event import ExchangeReleased
 from tests.edge.gateway.publish.harness import Setting
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.protocol import ProtocolVersion
-from identity.answers import Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.live.peers import V3_1, V3_1_1, Peer
 from tests.live.raw import raw_connection
 

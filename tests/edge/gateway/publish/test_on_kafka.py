@@ -6,11 +6,11 @@ from unittest.mock import patch
 import pytest
 
 from bench.relay import KafkaRelay
-from contracts.link.port import Log
-from contracts.link.publishing import GetPublishEnds, RecoverExchanges, SendProbe
-from contracts.probe_record import encode_headers
-from contracts.session_event import InboundExchange
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.link.port import Log
+from sluicemq.contracts.link.publishing import GetPublishEnds, RecoverExchanges, SendProbe
+from sluicemq.contracts.probe_record import encode_headers
+from sluicemq.contracts.session_event import InboundExchange
 from tests.coordinator.publishing.test_batch_publisher import begun_exchanges, records
 from tests.live.peers import V3_1_1, Peer, eventually
 

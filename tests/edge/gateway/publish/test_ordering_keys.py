@@ -2,15 +2,15 @@
 
 import pytest
 
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
-from contracts.partitioner import partition_of
-from contracts.session_record import StoredWill
-from contracts.will_record import Will as WillRecord
 from coordinator.sessions.effects import PublishWill
 from coordinator.sessions.will_publications import WillPublications
 from edge.mqtt.packets import Will
-from kafkaio.ordering import propose_rules
-from kafkaio.transactions import fencing_producer, transaction
+from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.session_record import StoredWill
+from sluicemq.contracts.will_record import Will as WillRecord
+from sluicemq.kafka_io.ordering import propose_rules
+from sluicemq.kafka_io.transactions import fencing_producer, transaction
 from tests.coordinator.publishing.test_batch_publisher import batch_publisher, begun_exchanges, records
 from tests.live.peers import V3_1_1, Peer, eventually
 

@@ -2,7 +2,6 @@
 
 import pytest
 
-from contracts.session_event import ConnectionEnded, ConnectRequested
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import (
@@ -25,7 +24,8 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from identity.answers import ClientType, Failure, Rules, Success
+from sluicemq.contracts.session_event import ConnectionEnded, ConnectRequested
+from sluicemq.identity.answers import ClientType, Failure, Rules, Success
 from tests.edge.gateway.access.harness import V5, FakeProvider, FakeSocket, Guarded, allowing, turns, until
 from tests.edge.mqtt.test_reading import read_all
 

@@ -7,19 +7,19 @@ import pytest
 from typer.testing import CliRunner
 
 from admin.cli.topics import app
-from contracts.publish_record import QOS_HEADERS
-from contracts.route_table import DEVICE
-from contracts.session_event import ConnectRequested
-from contracts.wall_clock import epoch_ms
-from contracts.will_record import Will
 from edge.gateway.connections.session_events import SessionEvents
 from edge.mqtt import packets
 from edge.mqtt.properties import Properties
 from edge.mqtt.writing import write_packet
-from kafkaio.record_limits import check_packet_limit, record_limit
-from kafkaio.topics import create_topics
 from routing.size_guard import SizeLimits, size_limits
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts.publish_record import QOS_HEADERS
+from sluicemq.contracts.route_table import DEVICE
+from sluicemq.contracts.session_event import ConnectRequested
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.contracts.will_record import Will
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io.record_limits import check_packet_limit, record_limit
+from sluicemq.kafka_io.topics import create_topics
 from tests.coordinator.delayed.test_on_kafka import Log
 from tests.live.peers import V5, Peer, eventually
 

@@ -2,10 +2,10 @@
 
 from unittest.mock import Mock
 
-from contracts.session_event import Granted, Subscription, encode
 from coordinator.sessions.transactions import parts_of
 from edge.gateway.sessions.answers import Answers
-from kafkaio import Message
+from sluicemq.contracts.session_event import Granted, Subscription, encode
+from sluicemq.kafka_io import Message
 from tests.edge.gateway.access.harness import until
 
 

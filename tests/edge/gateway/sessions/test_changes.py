@@ -4,16 +4,16 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, cast
 
-from contracts import command_answer
-from contracts.command_answer import DONE, MOVED, CommandAnswer
-from contracts.link.port import Log
-from contracts.session_event import ChangeWanted, Subscription
 from edge.gateway.connections.connection import Connection
 from edge.gateway.sessions.changes import Changes
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe
 from edge.mqtt.properties import NO_PROPERTIES
 from edge.mqtt.states import State
+from sluicemq.contracts import command_answer
+from sluicemq.contracts.command_answer import DONE, MOVED, CommandAnswer
+from sluicemq.contracts.link.port import Log
+from sluicemq.contracts.session_event import ChangeWanted, Subscription
 
 Answer = Callable[[list[int]], None]
 

@@ -9,18 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from contracts.link.port import Result
-from contracts.session_event import (
-    NEVER,
-    ConnectionEnded,
-    ConnectRequested,
-    DisconnectWanted,
-    Granted,
-    Rejected,
-    SessionEvent,
-    Subscription,
-)
-from contracts.will_record import Will as WillRecord
 from coordinator.sessions.ownership import QUOTA_EXCEEDED
 from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.connections.registry import ConnectionRegistry
@@ -36,7 +24,19 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from telemetry.counters import Counters
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.session_event import (
+    NEVER,
+    ConnectionEnded,
+    ConnectRequested,
+    DisconnectWanted,
+    Granted,
+    Rejected,
+    SessionEvent,
+    Subscription,
+)
+from sluicemq.contracts.will_record import Will as WillRecord
+from sluicemq.telemetry.counters import Counters
 from tests.edge.mqtt.test_reading import read_all
 from tests.links import FakeLink
 

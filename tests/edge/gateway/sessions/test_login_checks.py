@@ -2,11 +2,11 @@
 
 import pytest
 
-from contracts.login import Login
-from contracts.session_event import LoginChecked, Rejected
 from edge.gateway.sessions import clients
 from edge.mqtt.packets import Disconnect
 from edge.mqtt.states import State
+from sluicemq.contracts.login import Login
+from sluicemq.contracts.session_event import LoginChecked, Rejected
 from tests.edge.gateway.access.harness import until
 from tests.edge.gateway.sessions.test_clients import V5, Harness
 from tests.edge.gateway.sessions.test_provisional import PERSISTENT, WILL, Site, send

@@ -4,8 +4,6 @@ import asyncio
 
 import pytest
 
-from contracts.link.port import FENCED, InboundMessage, Result
-from contracts.session_event import DisconnectWanted, InboundExchange, Rejected
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.spool.spool import Spool
 from edge.mqtt.inflight import Inbound, Session
@@ -13,6 +11,8 @@ from edge.mqtt.packets import Disconnect, Publish, PubRel, Subscribe, Subscripti
 from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
+from sluicemq.contracts.link.port import FENCED, InboundMessage, Result
+from sluicemq.contracts.session_event import DisconnectWanted, InboundExchange, Rejected
 from tests.edge.gateway.access.harness import until
 from tests.edge.gateway.sessions.test_clients import V5, Harness, persistent
 

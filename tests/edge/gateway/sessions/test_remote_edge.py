@@ -2,10 +2,10 @@
 
 import pytest
 
-from contracts.link.messages import CoordinatorChanged
-from contracts.session_event import DisconnectWanted, Rejected
 from edge.gateway.sessions import clients
 from edge.mqtt.states import State
+from sluicemq.contracts.link.messages import CoordinatorChanged
+from sluicemq.contracts.session_event import DisconnectWanted, Rejected
 from tests.edge.gateway.access.harness import until
 from tests.edge.gateway.sessions.test_clients import Harness
 

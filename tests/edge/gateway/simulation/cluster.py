@@ -7,16 +7,6 @@ from itertools import count
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from contracts import persisted_record, session_event, subscription_record
-from contracts.link import forwarding
-from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
-from contracts.link.port import Log, Result
-from contracts.link.publishing import GetPublishEnds, ProbeAnswered, ProbeSent, PublishEnds, SendProbe
-from contracts.persisted_log import PendingBacklog, Repeats
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.retained_record import RetainedRecord
-from contracts.route_table import APP, DEVICE, routes_of, takes
-from contracts.routed_record import ROUTED_HEADERS, encode_id
 from coordinator.sessions.effects import Answer, Disconnect
 from coordinator.sessions.ownership import Ownership
 from coordinator.subscriptions.requests import SubscriptionRequests
@@ -24,11 +14,27 @@ from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway import gateway
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.applications import applications
-from kafkaio import Message
+from sluicemq.contracts import persisted_record, session_event, subscription_record
+from sluicemq.contracts.link import forwarding
+from sluicemq.contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
+from sluicemq.contracts.link.port import Log, Result
+from sluicemq.contracts.link.publishing import (
+    GetPublishEnds,
+    ProbeAnswered,
+    ProbeSent,
+    PublishEnds,
+    SendProbe,
+)
+from sluicemq.contracts.persisted_log import PendingBacklog, Repeats
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.route_table import APP, DEVICE, routes_of, takes
+from sluicemq.contracts.routed_record import ROUTED_HEADERS, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches
-from telemetry.counters import Counters
+from sluicemq.kafka_io import Message
+from sluicemq.telemetry.counters import Counters
 from tests.coordinator.retained.fakes import FakeBarrier, FakeCoordinator
 from tests.edge.gateway.simulation.network import Channel, now
 from tests.edge.gateway.simulation.verdict import Published

@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from contracts.link.port import Log
-from contracts.session_event import Subscribed
+from sluicemq.contracts.link.port import Log
+from sluicemq.contracts.session_event import Subscribed
 from tests.edge.gateway.simulation.cluster import Cluster
 from tests.edge.gateway.simulation.network import now
 from tests.edge.gateway.simulation.test_subscription_changes import CONFIG, connect, settle, simulated

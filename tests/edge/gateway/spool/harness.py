@@ -2,14 +2,14 @@
 
 import asyncio
 
-from contracts import publish_record
-from contracts.link.leases import Committed, EdgeRecord, Join, decode_edge, encode_edge
-from contracts.link.port import InboundMessage, Result
 from coordinator.intake.sources import Effects, Uplink
 from coordinator.publishing.records import Prepared
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink
-from kafkaio import Message
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.link.leases import Committed, EdgeRecord, Join, decode_edge, encode_edge
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.kafka_io import Message
 from tests.live.peers import eventually
 
 

@@ -7,16 +7,16 @@ from collections import deque
 
 import pytest
 
-from contracts import wall_clock
-from contracts.link.envelope import read_envelope
-from contracts.link.leases import Committed, Heartbeat, Leave
-from contracts.link.port import FENCED, Log, Result
-from contracts.link.publishing import GetPublishEnds
-from contracts.wall_clock import epoch_ms
 from coordinator.intake.sources import Effects, Uplink
 from coordinator.publishing.records import Prepared
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.drain import Window
+from sluicemq.contracts import wall_clock
+from sluicemq.contracts.link.envelope import read_envelope
+from sluicemq.contracts.link.leases import Committed, Heartbeat, Leave
+from sluicemq.contracts.link.port import FENCED, Log, Result
+from sluicemq.contracts.link.publishing import GetPublishEnds
+from sluicemq.contracts.wall_clock import epoch_ms
 from tests.seeds import seeds
 
 HOUR_MS = 3_600_000

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.link.port import Result
 from edge.gateway.spool.database import FILE_NAME, SpoolDatabase
 from edge.gateway.spool.errors import SpoolError, SpoolWriteError
 from edge.mqtt.limits import ServerLimits
+from sluicemq.contracts.link.port import Result
 from tests.edge.gateway.publish.harness import Setting
 from tests.live.peers import eventually
 

@@ -3,11 +3,6 @@
 import asyncio
 from types import SimpleNamespace
 
-from configuration.sections.limits import LimitSection
-from contracts.link.port import Result
-from contracts.link.publishing import GetPublishEnds, PublishEnds
-from contracts.login import NO_LOGIN
-from contracts.subscription_record import SubscriptionRecord, decode, decode_key, encode_key, encode_value
 from coordinator.services import Services
 from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
@@ -18,9 +13,20 @@ from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
-from identity.answers import Rules
-from identity.rules import Permissions
-from telemetry.counters import Counters
+from sluicemq.configuration.sections.limits import LimitSection
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.link.publishing import GetPublishEnds, PublishEnds
+from sluicemq.contracts.login import NO_LOGIN
+from sluicemq.contracts.subscription_record import (
+    SubscriptionRecord,
+    decode,
+    decode_key,
+    encode_key,
+    encode_value,
+)
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.rules import Permissions
+from sluicemq.telemetry.counters import Counters
 from tests.links import FakeLink
 
 

@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.login import Login
-from identity.answers import Rules
-from identity.rules import Permissions
+from sluicemq.contracts.login import Login
 from sluicemq.formats.system_topics import is_about_clients, reaches_clients
 from sluicemq.formats.topics import matches
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.rules import Permissions
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness
 
 ABOUT_CLIENTS = (

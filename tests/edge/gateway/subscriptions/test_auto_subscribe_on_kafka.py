@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
-from contracts import subscription_record
-from contracts.subscription_record import SubscriptionRecord
 from edge.mqtt.properties import Properties
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.subscription_record import SubscriptionRecord
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 from tests.live.peers import V3_1_1, V5, Peer, eventually
 from tests.nodes import Cluster, Starting
 

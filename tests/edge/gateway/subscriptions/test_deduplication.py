@@ -4,8 +4,8 @@ import tracemalloc
 
 import pytest
 
-from contracts.routed_record import RULE_STRIDE, RULES
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 
 
 @pytest.fixture

@@ -2,14 +2,14 @@
 
 import pytest
 
-from contracts.link.port import FENCED, Result
-from contracts.session_event import Granted, Subscribed, Subscription, Unsubscribed
-from contracts.session_subscriptions import ended_together
-from contracts.subscription_record import CLAIMED, HELD
 from edge.gateway.subscriptions.exclusive import unwrapped
 from edge.mqtt.packets import Subscription as Wanted
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.contracts.link.port import FENCED, Result
+from sluicemq.contracts.session_event import Granted, Subscribed, Subscription, Unsubscribed
+from sluicemq.contracts.session_subscriptions import ended_together
+from sluicemq.contracts.subscription_record import CLAIMED, HELD
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 FILTER = "$exclusive/a"

@@ -5,10 +5,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts import session_event, subscription_record
-from contracts.link.application_shares import PrepareShare, SharePrepared, ShareRejection
-from contracts.link.port import Result
-from contracts.link.publishing import GetPublishEnds, PublishEnds
 from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway.matching.local import LocalSubscriptions
@@ -20,8 +16,12 @@ from edge.gateway.subscriptions.work_queue import BATCH, WINDOW
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.states import State
+from sluicemq.contracts import session_event, subscription_record
+from sluicemq.contracts.link.application_shares import PrepareShare, SharePrepared, ShareRejection
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.link.publishing import GetPublishEnds, PublishEnds
 from sluicemq.formats.message_topics import MAX_PUBLISH_RECORD_BYTES
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 from tests.coordinator.retained.fakes import FakeCoordinator
 from tests.edge.gateway.subscriptions.harness import Connections, FakeClient, edge_context
 from tests.links import FakeLink

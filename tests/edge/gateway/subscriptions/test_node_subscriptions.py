@@ -5,10 +5,10 @@ from typing import Any, cast
 
 import pytest
 
-from contracts.link.port import Result
-from contracts.link.subscriptions import CheckSubscriptions
-from contracts.session_event import Granted, Subscription
 from edge.gateway.connections.connection import Connection
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.link.subscriptions import CheckSubscriptions
+from sluicemq.contracts.session_event import Granted, Subscription
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 from tests.live.peers import eventually
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.link.port import FENCED, Result
-from contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
 from edge.mqtt.packets import Subscription
+from sluicemq.contracts.link.port import FENCED, Result
+from sluicemq.contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 MANY = [f"f/{number}" for number in range(2_500)]

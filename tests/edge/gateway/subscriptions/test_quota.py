@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.quotas import SUBSCRIPTIONS, QuotaUsage
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.quotas import SUBSCRIPTIONS, QuotaUsage
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 FULL = ReasonCode.QUOTA_EXCEEDED

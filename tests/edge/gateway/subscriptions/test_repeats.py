@@ -2,10 +2,10 @@
 
 import pytest
 
-from contracts.link.port import Result
 from edge.mqtt.events import SubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription
 from edge.mqtt.properties import Properties
+from sluicemq.contracts.link.port import Result
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 

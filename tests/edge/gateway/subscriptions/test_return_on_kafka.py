@@ -9,12 +9,12 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from admin.node.combined import Gateway
-from contracts import subscription_record
-from contracts.kafka_topics import subscription_partition
-from contracts.subscription_record import DEVICE_KIND, NODE_KIND
 from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
-from kafkaio.records import record_headers
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.kafka_topics import subscription_partition
+from sluicemq.contracts.subscription_record import DEVICE_KIND, NODE_KIND
+from sluicemq.kafka_io.records import record_headers
 from tests.edge.gateway.subscriptions.test_auto_subscribe_on_kafka import SubscriptionLog
 from tests.live.peers import V5, Peer, eventually, within
 from tests.nodes import Cluster, Starting

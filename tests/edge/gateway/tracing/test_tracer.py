@@ -5,10 +5,6 @@ from typing import Any, cast
 
 from confluent_kafka import Message
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.port import FENCED, InboundMessage, Result
-from contracts.persisted_record import Message as KeptMessage
-from contracts.trace_record import TraceSwitch
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import Subscription
 from edge.gateway.tracing import tracer as tracing
@@ -16,6 +12,10 @@ from edge.gateway.tracing.tracer import Tracer
 from edge.mqtt.events import DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.port import FENCED, InboundMessage, Result
+from sluicemq.contracts.persisted_record import Message as KeptMessage
+from sluicemq.contracts.trace_record import TraceSwitch
 from tests.edge.gateway.delivery.test_fanout import FakeClient, Record, Sent, Setting
 
 PUBLISHES = "tbmq.msg.all"

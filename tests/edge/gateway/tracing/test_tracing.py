@@ -6,15 +6,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts import trace_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.link.port import InboundMessage, Log
-from contracts.trace_record import TraceSwitch
 from coordinator.monitoring.trace_switches import TraceSwitches
 from coordinator.services import Services
 from edge.gateway.tracing.tracing import Tracing
-from kafkaio import Message
-from telemetry.counters import Counters
+from sluicemq.contracts import trace_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.link.port import InboundMessage, Log
+from sluicemq.contracts.trace_record import TraceSwitch
+from sluicemq.kafka_io import Message
+from sluicemq.telemetry.counters import Counters
 from tests.links import FakeLink
 
 

@@ -8,7 +8,7 @@ from functools import partial
 
 from admin.clients.administered import open_clients
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.failures.kills import Scene
 from tests.live.peers import eventually, sibling

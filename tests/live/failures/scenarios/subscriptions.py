@@ -4,11 +4,11 @@ import asyncio
 
 from confluent_kafka import Consumer, TopicPartition
 
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.subscription_record import encode_key
 from edge.mqtt.packets import Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.subscription_record import encode_key
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.failures.kills import Scene
 from tests.live.peers import check_all_since, eventually, sibling, within

@@ -8,14 +8,6 @@ from typing import Any, cast
 import pytest
 from confluent_kafka import Message as KafkaMessage
 
-from contracts import probe_record
-from contracts.application_progress import Progress
-from contracts.link.port import FENCED, Done, Result
-from contracts.persisted_record import packet_id
-from contracts.publish_record import MessageProperties
-from contracts.read_ahead import RESERVED_BYTES
-from contracts.session_event import ApplicationProgress, SessionEvent
-from contracts.shared_record import SOURCES
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications import feed as feeds
 from edge.gateway.delivery.applications import progress_reporter
@@ -27,8 +19,16 @@ from edge.gateway.matching.local import Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.link.port import FENCED, Done, Result
+from sluicemq.contracts.persisted_record import packet_id
+from sluicemq.contracts.publish_record import MessageProperties
+from sluicemq.contracts.read_ahead import RESERVED_BYTES
+from sluicemq.contracts.session_event import ApplicationProgress, SessionEvent
+from sluicemq.contracts.shared_record import SOURCES
 from sluicemq.formats.headers import FILTER, ID, Headers
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 
 

@@ -12,15 +12,15 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from admin.stack.gateway import MqttAddress
-from contracts import session_record
-from contracts.application_progress import Progress
-from contracts.cluster_settings import APPLICATION_CLIENTS, RecordedSetting
-from contracts.partitioner import partition_of
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, SubAck, Subscribe, Subscription
 from edge.mqtt.properties import Properties
-from kafkaio.agreement import Agreement
-from kafkaio.settings_log import SettingsLog
-from kafkaio.topics import delete_records
+from sluicemq.contracts import session_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.cluster_settings import APPLICATION_CLIENTS, RecordedSetting
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.topics import delete_records
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import eventually

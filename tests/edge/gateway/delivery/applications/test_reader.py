@@ -6,8 +6,8 @@ import pytest
 from confluent_kafka import KafkaError, Message
 
 from edge.gateway.delivery.applications import reader as module
-from kafkaio.batches import Batch
-from kafkaio.clients import PREFETCHED_RECORDS, new_producer
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.kafka_io.clients import PREFETCHED_RECORDS, new_producer
 from tests.live.peers import eventually
 
 SHORT, LONG = {"fetch.wait.max.ms": 10}, {"fetch.wait.max.ms": 20}

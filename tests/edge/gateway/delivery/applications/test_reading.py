@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.application_progress import Progress
-from contracts.routed_record import Route
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.routed_record import Route
 
 NEW, RECEIVED, NOTHING = RecordKind.NEW, RecordKind.RECEIVED, RecordKind.NOTHING
 

@@ -3,9 +3,6 @@
 import asyncio
 from collections.abc import Iterator, Mapping
 
-from contracts import routed_record
-from contracts.persisted_record import Message
-from contracts.publish_record import MessageProperties, PublishRecord, encode_headers
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.mqtt.limits import ServerLimits
@@ -13,6 +10,9 @@ from edge.mqtt.packets import Connect, Packet
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
+from sluicemq.contracts import routed_record
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, encode_headers
 from sluicemq.formats.headers import FILTER, ID, Headers
 from tests.edge.mqtt.connection_pair import packet_bytes
 from tests.edge.mqtt.test_reading import read_all

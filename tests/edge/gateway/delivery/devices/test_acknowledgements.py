@@ -5,9 +5,9 @@ import json
 
 import pytest
 
-from contracts.link.port import Result
 from edge.gateway.delivery.devices import acknowledgements
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
+from sluicemq.contracts.link.port import Result
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 
 

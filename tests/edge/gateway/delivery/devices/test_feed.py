@@ -6,9 +6,6 @@ from collections.abc import Callable
 
 import pytest
 
-from contracts.link.forwarding import BacklogSummary, Delivery
-from contracts.persisted_record import Message, packet_id
-from contracts.publish_record import MessageProperties
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.read_ahead import DeliveryMemory
@@ -17,7 +14,10 @@ from edge.gateway.matching.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.counters import Counters
+from sluicemq.contracts.link.forwarding import BacklogSummary, Delivery
+from sluicemq.contracts.persisted_record import Message, packet_id
+from sluicemq.contracts.publish_record import MessageProperties
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message
 
 

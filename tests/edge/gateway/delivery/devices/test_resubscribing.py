@@ -2,11 +2,11 @@
 
 import pytest
 
-from contracts import persisted_record, retained_record
-from contracts.publish_record import PublishRecord, encode_headers, routes_version_header
-from contracts.session_event import StoredChange, StoredHistory
 from edge.gateway.matching.history import SubscriptionHistory
 from edge.gateway.matching.local import Subscription
+from sluicemq.contracts import persisted_record, retained_record
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers, routes_version_header
+from sluicemq.contracts.session_event import StoredChange, StoredHistory
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.delivery.devices import test_feed as device
 from tests.edge.gateway.delivery.devices.client import message_headers

@@ -17,10 +17,10 @@ from edge.gateway.listeners.settings import ListenerSettings
 from edge.mqtt.packets import Connect, PingReq, Publish, Subscribe, Subscription, Will
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
-from identity import waiting
-from identity.answers import Skipped
-from identity.chain import OPEN, Chain
-from identity.providers.http_service import HttpProvider, ServiceCall
+from sluicemq.identity import waiting
+from sluicemq.identity.answers import Skipped
+from sluicemq.identity.chain import OPEN, Chain
+from sluicemq.identity.providers.http_service import HttpProvider, ServiceCall
 from tests.edge.gateway.access.harness import Quick
 from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
 from tests.edge.gateway.listeners.guarded.test_proxied import LINE

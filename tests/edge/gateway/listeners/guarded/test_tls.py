@@ -14,7 +14,6 @@ from websockets.asyncio.client import connect
 from websockets.typing import Subprotocol
 
 from bench.fleet.links import TlsHandshake
-from configuration.sections.listeners import ListenerSection
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.limits.rate import Rate
@@ -24,8 +23,9 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.counters import Counters
+from sluicemq.configuration.sections.listeners import ListenerSection
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.listeners.fake_gateway import FakeGateway, make_slow, open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (

@@ -2,11 +2,11 @@
 
 import asyncio
 
-from contracts.link.port import Result
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.mqtt import packets
-from telemetry.counters import Counters
+from sluicemq.contracts.link.port import Result
+from sluicemq.telemetry.counters import Counters
 from tests.coordinator.retained.fakes import FakeCoordinator, settle
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.links import FakeLink

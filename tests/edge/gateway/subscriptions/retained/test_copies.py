@@ -4,13 +4,13 @@ import asyncio
 
 import pytest
 
-from contracts.link.retained import MAX_PAGE_BYTES
-from contracts.publish_record import MessageProperties
 from coordinator.retained import reads
 from edge.gateway.limits.outflow import Outflow
 from edge.gateway.limits.rate import Rate, Window
 from edge.gateway.subscriptions.retained import copies, order, reading
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts.link.retained import MAX_PAGE_BYTES
+from sluicemq.contracts.publish_record import MessageProperties
 from tests.coordinator.retained.fakes import settle
 from tests.edge.gateway.subscriptions.retained.harness import Setting
 

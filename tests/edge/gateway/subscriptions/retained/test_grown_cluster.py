@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from contracts.partitioner import partition_of
-from contracts.persisted_record import decode
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
 from edge.gateway.matching.last_sent import LastSent
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import decode
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
 from tests.edge.gateway.matching.test_last_sent import held, live
 from tests.edge.gateway.subscriptions.retained.harness import Setting
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.persisted_record import decode
 from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.subscriptions.retained import catch_up, successors
+from sluicemq.contracts.persisted_record import decode
 from tests.coordinator.retained.fakes import settle
 from tests.edge.gateway.matching.test_last_sent import held, live
 from tests.edge.gateway.subscriptions.retained.harness import SUBSCRIBED_AT, Setting

@@ -1,1 +1,0 @@
-"""The declarations of all settings. List a new section in `configuration.catalog`."""

@@ -1,0 +1,1 @@
+"""The declarations of all settings. List a new section in `sluicemq.configuration.catalog`."""

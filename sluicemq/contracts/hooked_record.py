@@ -1,0 +1,131 @@
+"""What the router's hooks hand back to the coordinators, and the records that follow from it (ADR 64).
+
+The router itself delivers a message that keeps its topic. Two things need a coordinator, and reach it through
+`tbmq.msg.hooked`: a message on a new topic, which needs the pending routes of that topic (I2), and a value to retain.
+"""
+
+import re
+from dataclasses import replace
+from typing import NamedTuple
+
+from sluicemq.contracts import publish_record, retained_record
+from sluicemq.contracts.publish_record import SUBSCRIPTIONS_READ
+from sluicemq.contracts.retained_record import HookStamp, RecordHeaders, RetainedRecord
+from sluicemq.contracts.routed_record import decode_id, decode_route, encode_id
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.sparkplug_topics import CERTIFICATE_PATTERN
+from sluicemq.formats.topics import validate_topic
+
+PUBLISH, RETAIN, SETTLE = "publish", "retain", "settle"
+"""The `filter` of a record in `tbmq.msg.hooked`: publish it on its new topic, or only retain it. The third follows
+whatever has become of a message with a `Notice`, and has its published topic."""
+PASSED_PREFIX = "\0passed\0"
+"""Before the topic, in the key of a message of `tbmq.msg.all` that hooks have produced. It passes none again."""
+REVIEW_PREFIX = "\0review\0"
+"""The same for a retained value that is to pass the present transformations. It is not delivered."""
+REVIEWED = "reviewed"
+"""Header of such a review: `<id> <topic>` of the stored value."""
+TRANSFORMATIONS_TOPIC = "$SYS/router/transformations"
+"""Has a retained message while there are transformations. Its stamp is the one that all values need."""
+NOTICE_PREFIX = b"\0awaited\0"
+"""Before the topic, in the key of a `Notice`."""
+AWAITED_SECONDS = 30.0
+"""The longest that a notice makes reads wait. It outlasts a failover, but clients can subscribe without a router."""
+
+_SETTLED = "settled"
+_CERTIFICATE = re.compile(CERTIFICATE_PATTERN)
+
+
+def is_transformable(topic: str) -> bool:
+    """Whether transformations see this topic's messages."""
+    return not topic.startswith("$") or _CERTIFICATE.match(topic) is not None
+
+
+class Notice(NamedTuple):
+    """A record of `tbmq.msg.retained` without a value: a message to retain is passing the transformations."""
+
+    topic: str
+    partition: int
+    offset: int
+    """Of the message in `tbmq.msg.all`."""
+    is_settled: bool = False
+    """It has passed them, and has left no value on this topic."""
+
+    def encode(self) -> tuple[bytes, h.Headers]:
+        """The key and the headers."""
+        settled = [(_SETTLED, b"1")] if self.is_settled else []
+        return NOTICE_PREFIX + self.topic.encode(), [
+            *settled,
+            retained_record.id_header(self.partition, self.offset),
+        ]
+
+    @classmethod
+    def decode(cls, key: bytes, headers: RecordHeaders) -> Notice:
+        """Raises `RecordError`."""
+        topic = h.text("(key)", key.removeprefix(NOTICE_PREFIX))
+        return cls(topic, *decode_id(h.first(headers, h.ID)), h.first(headers, _SETTLED) is not None)
+
+
+class HookedRecord(NamedTuple):
+    """A record of `tbmq.msg.hooked`."""
+
+    action: str
+    """`PUBLISH`, `RETAIN` or `SETTLE`."""
+    source: tuple[int, int]
+    """The source partition and offset. A rule's output has a virtual partition."""
+    result: RetainedRecord
+    """The message, which is to be retained if it has a stamp. A review's has the position of the stored value."""
+    reviewed_topic: str | None
+    """Where a review's value is stored; None if it is no review."""
+
+
+def decode(value: bytes | None, headers: RecordHeaders) -> HookedRecord:
+    """Raises `RecordError` if the record is malformed."""
+    route = decode_route(headers)
+    try:
+        validate_topic(route.topic)
+    except TopicError as error:
+        raise RecordError(str(error)) from None
+    own_headers = headers[:-3]
+    message = publish_record.decode(route.topic.encode(), value, own_headers)
+    stamp = retained_record.decode_stamp(own_headers)
+    message.retain = stamp is not None
+    message.routes = ()
+    source = position = route.partition, route.offset
+    reviewed_topic = None
+    if (reviewed := h.first(own_headers, REVIEWED)) is not None:
+        id, _, topic = reviewed.partition(b" ")
+        position = decode_id(id)
+        reviewed_topic = h.text(REVIEWED, topic)
+    read = retained_record.decode_offsets(h.first(own_headers, SUBSCRIPTIONS_READ))
+    return HookedRecord(route.filter, source, RetainedRecord(message, *position, read, stamp), reviewed_topic)
+
+
+def encode_review(stored: RetainedRecord) -> tuple[bytes, bytes, h.Headers]:
+    """The key, value and headers that take a stored value, as it was published, through the transformations."""
+    message = stored.record if stored.stamp is None else stored.stamp.as_published(stored.record)
+    headers = [
+        *publish_record.encode_headers(message),
+        retained_record.subscriptions_header(dict(enumerate(stored.subscriptions_read))),
+        (REVIEWED, b"%b %b" % (encode_id(stored.partition, stored.offset), stored.topic.encode())),
+    ]
+    return (REVIEW_PREFIX + message.topic).encode(), message.payload, headers
+
+
+def announcement(digest: str, offset: int, subscriptions_read: tuple[int, ...]) -> RetainedRecord:
+    """The record of `TRANSFORMATIONS_TOPIC`; a deletion if the digest is empty.
+
+    Args:
+        digest: Names the transformations.
+        offset: A new one of partition 0 of `tbmq.msg.all`, by which it replaces earlier announcements.
+        subscriptions_read: The end of the subscription log. Later subscriptions may have been denied a value.
+    """
+    message = publish_record.PublishRecord(TRANSFORMATIONS_TOPIC, digest.encode(), retain=True)
+    return RetainedRecord(message, 0, offset, subscriptions_read, HookStamp(digest))
+
+
+def moved_away(result: RetainedRecord, topic: str) -> RetainedRecord:
+    """The deletion of a stored value whose review has given it another topic."""
+    stamp = result.stamp and HookStamp(result.stamp.digest)
+    return replace(result, record=replace(result.record, topic=topic, payload=b""), stamp=stamp)

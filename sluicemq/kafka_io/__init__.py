@@ -1,0 +1,37 @@
+"""The only package that configures or constructs a Kafka client; it also gives Spark its Kafka options.
+
+The client classes are exported for type annotations. Construct clients with `sluicemq.kafka_io.clients`.
+"""
+
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    OFFSET_END,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    TopicCollection,
+    TopicPartition,
+)
+from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
+from confluent_kafka.cimpl import NewTopic
+
+from sluicemq.kafka_config.connection import Kafka, KafkaConnection
+
+__all__ = [
+    "OFFSET_BEGINNING",
+    "OFFSET_END",
+    "AdminClient",
+    "ConfigResource",
+    "Consumer",
+    "Kafka",
+    "KafkaConnection",
+    "KafkaError",
+    "KafkaException",
+    "Message",
+    "NewTopic",
+    "Producer",
+    "TopicCollection",
+    "TopicPartition",
+]

@@ -1,0 +1,1 @@
+"""Alembic migrations, applied by `sluicemq.stores.sql_engine` when the store is opened."""

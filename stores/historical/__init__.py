@@ -1,5 +1,0 @@
-"""Time series of gateway counters in SQL, written by `sinks/historical`."""
-
-from stores.historical.store import Point, StatisticsStore
-
-__all__ = ["Point", "StatisticsStore"]

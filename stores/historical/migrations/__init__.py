@@ -1,1 +1,0 @@
-"""Alembic migrations, applied by `stores.sql_engine` when the store is opened."""

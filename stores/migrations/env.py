@@ -1,8 +1,0 @@
-"""The Alembic environment: runs migrations in the caller's connection and transaction."""
-
-from alembic import context
-
-from stores.tables import METADATA
-
-context.configure(connection=context.config.attributes["connection"], target_metadata=METADATA)
-context.run_migrations()
