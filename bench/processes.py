@@ -32,7 +32,7 @@ _MARKS = {
     "kafka.Kafka": "kafka",
     "valkey-server": "valkey",
     "routing/job.py": "router",
-    "routing.routes.daemon": "router's workers",
+    "routing.worker_daemon": "router's workers",
     "pyspark.daemon": "router's workers",
     "sinks/several.py": "sink",
     "sinks.daemon": "sink's workers",

@@ -14,13 +14,13 @@ from pyspark.sql import DataFrame, SparkSession
 
 from bench.jvm import SizeWatch, live_heap_bytes
 from bench.processes import resident_bytes
-from routing.replay.replay import Replay
 from routing.replay.run import ReplayRequest, run_replay
-from routing.routes.kafka import RouteLog
-from routing.sources import register_sources
 from sluicemq.columns.messages import read_messages
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.positions import encode_offsets
+from sluicemq.replay.replay import Replay
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.sources import register_sources
 
 INTO = "bench-replayed"
 _SECONDS_BETWEEN = 1.0

@@ -18,10 +18,10 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from routing.job import join_shapes
 from routing.pipeline import RouteHooks, route
 from routing.records import stream_publishes, write_records
-from routing.routes.datasource import MqttRoutes
 from routing.supervision.survey import survey_table
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io.clients import new_producer
+from sluicemq.routes.datasource import MqttRoutes
 
 NODES = ("bench-a", "bench-b")
 """Each message goes to both."""

@@ -27,14 +27,14 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 from routing.pipeline import route
-from routing.transforms.candidates import explode_candidates
-from routing.transforms.publishes import read_publishes
-from routing.transforms.targets import join_routes
 from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.contracts.route_table import NODE, ROUTES_TABLE_DDL
 from sluicemq.formats.topics import candidate_keys, matches, shape_of
+from sluicemq.router_steps.candidates import explode_candidates
+from sluicemq.router_steps.publishes import read_publishes
+from sluicemq.router_steps.targets import join_routes
 
 # %%
 os.environ.setdefault("PYSPARK_PYTHON", sys.executable)  # or Spark's workers take the `python3` on PATH

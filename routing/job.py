@@ -21,21 +21,18 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from routing.access import check_router_access
-from routing.connection_options import connection_options
 from routing.errors import HooksError, RoutingError
 from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.failure_log import FailureLog
 from routing.hooks.hooks import Hooks
 from routing.hooks.trials import HookTrials
+from routing.old_markers import drop_old_markers
 from routing.pipeline import route
 from routing.records import stream_publishes, write_records
 from routing.report_log import ReportLog
-from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
-from routing.routes.kafka import RouteLog
 from routing.shared_array import is_local
 from routing.size_guard import size_limits
 from routing.skipping import SkippedOffsets
-from routing.sources import register_sources
 from routing.supervision.election import Election
 from routing.supervision.heartbeats import Heartbeats
 from routing.supervision.hooks_file import HooksFile
@@ -47,9 +44,6 @@ from routing.supervision.requirements import Requirements
 from routing.supervision.router_stats import RouterStats
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.survey import read_table
-from routing.transforms.drops import Keep, reported_to, uncounted
-from routing.transforms.old_markers import drop_old_markers
-from routing.transforms.routed import ReroutedRange
 from sluicemq.configuration.arguments import parse_configured
 from sluicemq.contracts.kafka_topics import KafkaTopics, validate_node
 from sluicemq.contracts.sizing import routes_in_broadcast
@@ -60,6 +54,12 @@ from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
 from sluicemq.kafka_io.format_watch import FormatWatch
+from sluicemq.router_steps.drops import Keep, reported_to, uncounted
+from sluicemq.router_steps.routed import ReroutedRange
+from sluicemq.routes.connection_options import connection_options
+from sluicemq.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.sources import register_sources
 from sluicemq.telemetry.background import exiting_on_failure
 from sluicemq.telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
 from sluicemq.telemetry.logs import configure_logs

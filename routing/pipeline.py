@@ -11,18 +11,18 @@ from typing import Protocol
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.caching import built_once
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
-from routing.transforms.candidates import explode_candidates, route_key
-from routing.transforms.drops import Keep, uncounted
-from routing.transforms.publishes import has_room, read_publishes
-from routing.transforms.routed import ReroutedRange, address_records
-from routing.transforms.targets import join_routes
 from sluicemq.contracts.drop_record import MISSING_TOPIC, OVERSIZE
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
+from sluicemq.router_steps.candidates import explode_candidates, route_key
+from sluicemq.router_steps.columns.caching import built_once
+from sluicemq.router_steps.drops import Keep, uncounted
+from sluicemq.router_steps.publishes import has_room, read_publishes
+from sluicemq.router_steps.routed import ReroutedRange, address_records
+from sluicemq.router_steps.targets import join_routes
 
 _COMPARED_HITS = 8
 """For some seconds after a rollover, new routes are both in the table and in-band. Comparing a few spares Kafka and

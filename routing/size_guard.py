@@ -7,7 +7,6 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.errors import RouteTableError
-from routing.transforms.drops import Keep, uncounted
 from sluicemq.columns.headers import header_bytes
 from sluicemq.contracts.drop_record import OVERSIZE
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -16,6 +15,7 @@ from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_REC
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.record_limits import record_limits
+from sluicemq.router_steps.drops import Keep, uncounted
 
 
 @dataclass(frozen=True)

@@ -3,9 +3,9 @@
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.candidates import is_unlisted
 from routing.hooks.messages import ORIGINAL
 from sluicemq.formats.sparkplug_topics import BIRTH_PATTERN, CERTIFICATE_PATTERN
+from sluicemq.router_steps.columns.candidates import is_unlisted
 
 
 def as_births(publishes: DataFrame) -> DataFrame:

@@ -20,9 +20,6 @@ from routing.errors import RoutingError
 from routing.failures import Failure
 from routing.hooks.hooks import Hooks
 from routing.hooks.reports import KAFKA_ONLY
-from routing.replay.records import read_range
-from routing.routes.kafka import RouteLog
-from routing.transforms.publishes import read_publishes
 from sluicemq.columns.filters import NamedFilter
 from sluicemq.columns.messages import without_probes
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -31,6 +28,9 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.errors import ContractError
 from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io import KafkaConnection
+from sluicemq.replay.records import read_range
+from sluicemq.router_steps.publishes import read_publishes
+from sluicemq.routes.kafka import RouteLog
 
 SEARCHED_RECORDS = 100_000
 """How far back each partition is searched."""

@@ -9,7 +9,6 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.hooks.messages import ORIGINAL
 from routing.hooks.reports import KAFKA_ONLY
-from routing.transforms.publishes import read_publishes
 from sluicemq.columns.header_values import has_header
 from sluicemq.columns.headers import HEADERS_DDL, header
 from sluicemq.contracts import retained_record
@@ -20,6 +19,7 @@ from sluicemq.contracts.routed_record import RULES
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_PUBLISH_RECORD_BYTES
+from sluicemq.router_steps.publishes import read_publishes
 
 _PREFIX = "_prefix"
 

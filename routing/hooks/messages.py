@@ -9,11 +9,11 @@ from collections.abc import Collection
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.candidates import is_unlisted
 from sluicemq.columns.header_values import header_number, header_text, header_value, user_properties
 from sluicemq.columns.headers import HEADERS_DDL, USER_PROPERTIES_DDL, user_property_header
 from sluicemq.columns.validity import is_topic_name
 from sluicemq.formats import headers as h
+from sluicemq.router_steps.columns.candidates import is_unlisted
 
 WRITABLE = {
     "topic": "string",

@@ -19,11 +19,11 @@ from routing.hooks.configuration import Rule
 from routing.hooks.guarding import reject_functions
 from routing.hooks.messages import ORIGINAL, SOURCE, WRITABLE, is_topic, with_properties
 from routing.hooks.reports import KAFKA_ONLY, as_report
-from routing.transforms.publishes import has_room
 from sluicemq.contracts.route_table import KAFKA
 from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.router_steps.publishes import has_room
 
 _FORM = "write SELECT … AS topic, … AS payload FROM messages WHERE …"
 _PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits", ORIGINAL)

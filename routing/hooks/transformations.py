@@ -25,9 +25,9 @@ from routing.hooks.guarding import validate_plan
 from routing.hooks.messages import PUBLISH, SOURCE, WRITABLE, as_publishes
 from routing.hooks.reports import as_report
 from routing.hooks.rewriting import ERROR, attempted
-from routing.transforms.publishes import has_room
 from sluicemq.contracts.hook_failure_record import INVALID_TOPIC, TOO_LARGE
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.router_steps.publishes import has_room
 
 MESSAGES = "messages"
 """The view name of the messages in SQL."""

@@ -22,8 +22,6 @@ from routing.hooks.configuration import HooksConfiguration, Rule, Transformation
 from routing.hooks.hooks import Hooks
 from routing.hooks.reports import KAFKA_ONLY
 from routing.report_log import ReportLog
-from routing.routes.datasource import MqttRoutes
-from routing.sources import register_sources
 from sluicemq.contracts import hook_failure_record, hook_trial, publish_record, typed_json
 from sluicemq.contracts.hook_trial import HookCounts, TrialResult, TrialWanted
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -36,6 +34,8 @@ from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.records import position_of, record_headers
 from sluicemq.kafka_io.writing import driver_writer
+from sluicemq.routes.datasource import MqttRoutes
+from sluicemq.routes.sources import register_sources
 
 SAMPLE_MESSAGES = 1_000
 SAMPLE_BYTES = 8 << 20

@@ -22,13 +22,9 @@ from pyspark.sql.datasource import (
 from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import BinaryType, NullType, StringType, StructType
 
-from routing.connection_options import check_options, load_connection
 from routing.messages.inbox import check_inbox
 from routing.messages.rows import message_rows
 from routing.messages.writer import BatchInboxWriter, StreamInboxWriter
-from routing.routes.kafka import RouteLog
-from routing.routes.log_stream import LogPart, LogStreamReader
-from routing.routes.views import batches_of
 from sluicemq.columns.filters import NamedFilter
 from sluicemq.columns.published import published_columns
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -37,6 +33,10 @@ from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.formats.topics import matches
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.connection_options import check_options, load_connection
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.log_stream import LogPart, LogStreamReader
+from sluicemq.routes.views import batches_of
 
 if TYPE_CHECKING:
     import pyarrow as pa

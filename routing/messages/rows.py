@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from routing.routes.kafka import RouteLog
 from sluicemq.contracts.publish_record import decode_routes
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -11,6 +10,7 @@ from sluicemq.formats.headers import WILL
 from sluicemq.formats.message_table import HIGHEST_AT_MS, PROBE_KEY
 from sluicemq.formats.positions import record_time
 from sluicemq.kafka_io import Message
+from sluicemq.routes.kafka import RouteLog
 
 _UINT32 = 0xFFFF_FFFF
 

@@ -17,11 +17,7 @@ from pyspark.sql import SparkSession
 
 from routing.errors import RoutingError
 from routing.failures import Failure
-from routing.replay.replay import Replay, replayed
 from routing.replay.run import ReplayRequest, run_replay
-from routing.replay.table import ChosenTable, choose_table
-from routing.routes.assumptions import Assumptions
-from routing.transforms.explained import explain_clients, explain_targets
 from sluicemq.configuration.arguments import parse_configured
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.errors import ContractError
@@ -31,6 +27,10 @@ from sluicemq.formats.text_files import read_text
 from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
 from sluicemq.kafka_io.preflight import check_access
+from sluicemq.replay.replay import Replay, replayed
+from sluicemq.replay.table import ChosenTable, choose_table
+from sluicemq.router_steps.explained import explain_clients, explain_targets
+from sluicemq.routes.assumptions import Assumptions
 from sluicemq.telemetry.background import exiting_on_failure
 from sluicemq.telemetry.spark_job import log_spark_errors
 

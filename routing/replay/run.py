@@ -18,11 +18,6 @@ from pyspark.sql.streaming.query import StreamingQuery
 from routing.errors import ReplayError
 from routing.pipeline import route
 from routing.records import sink_options, stream_publishes, write_records
-from routing.replay.records import read_archive, read_range
-from routing.replay.replay import GENERATION, replayed
-from routing.replay.table import choose_table, shapes_of_routes
-from routing.routes.assumptions import Assumptions
-from routing.routes.kafka import RouteLog
 from routing.size_guard import SizeLimits
 from sluicemq.columns.offsets import before_offsets
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
@@ -30,6 +25,11 @@ from sluicemq.formats.positions import LogPosition
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.record_limits import record_limit
 from sluicemq.kafka_io.topics import create_topics
+from sluicemq.replay.records import read_archive, read_range
+from sluicemq.replay.replay import GENERATION, replayed
+from sluicemq.replay.table import choose_table, shapes_of_routes
+from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.kafka import RouteLog
 
 _FILE, _ROUTES, _CHECKPOINT = "replay.json", "routes", "query"
 _WATCH_SECONDS = 0.5

@@ -12,7 +12,6 @@ from pathlib import Path
 from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
 from routing.failures import Failure
 from routing.records import BLOCK_SECONDS, block_seconds
-from routing.routes.kafka import RouteLog
 from routing.supervision.checkpoints import committed_offsets, position_on_disk
 from routing.supervision.generations import FIRST, Generation, Position, SourceOffsets
 from routing.supervision.metrics import RouterMetrics
@@ -25,6 +24,7 @@ from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka_config.errors import PartitionsChangedError
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.kafka import RouteLog
 
 REFRESH_SECONDS = 2.0
 """How often the target topics are checked while a query runs."""

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from routing.routes.kafka import RouteLog
-from routing.routes.partition import RoutePartition
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.record_format import Sharing
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.partition import RoutePartition
 
 
 @dataclass(frozen=True)

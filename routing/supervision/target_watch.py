@@ -9,11 +9,11 @@ import time
 from collections.abc import Mapping, Set
 
 from routing.errors import RouteTableError
-from routing.routes.kafka import RouteLog
 from routing.supervision.generations import SourceOffsets
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import Kafka, KafkaException
 from sluicemq.kafka_io.metadata import Metadata, Replicas
+from sluicemq.routes.kafka import RouteLog
 
 GRACE_SECONDS = 5.0
 """The producer buffers through an outage this short, such as the election for a new topic."""

@@ -56,7 +56,7 @@ def resolve(
     kafka: KafkaConnection, topics: MessageTopics, positions: Iterable[LogPosition]
 ) -> list[LogPosition]:
     """Positions in the log as offsets, after checking that it may be read."""
-    from routing.routes.kafka import RouteLog
+    from sluicemq.routes.kafka import RouteLog
 
     check_readable(kafka, topics.publishes)
     log = RouteLog(kafka, topics.publishes)
@@ -82,7 +82,7 @@ def record_limit(kafka: KafkaConnection, name: str) -> int:
 
 def register_sources(spark: SparkSession) -> None:
     """Register the Python data sources."""
-    from routing import sources
+    from sluicemq.routes import sources
 
     sources.register_sources(spark)
 

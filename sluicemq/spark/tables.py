@@ -6,13 +6,13 @@ from typing import Unpack
 
 from pyspark.sql import DataFrame, SparkSession
 
-from routing.connection_options import connection_options
-from routing.replay.replay import Replay
-from routing.routes.datasource import MqttRoutes
-from routing.sources import register_sources
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.formats.positions import PositionLike, position_text
+from sluicemq.replay.replay import Replay
+from sluicemq.routes.connection_options import connection_options
+from sluicemq.routes.datasource import MqttRoutes
+from sluicemq.routes.sources import register_sources
 from sluicemq.spark.cluster import Cluster, load_cluster
 from sluicemq.spark.sessions import require_connector
 

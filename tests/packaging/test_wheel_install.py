@@ -86,4 +86,4 @@ def test_the_wheel_can_be_built_for_a_spark_cluster_without_a_clone(installed, t
     done = installed.run("python", "-P", "-c", program, tmp_path)
     assert done.returncode == 0, done.stderr
     with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as packed:
-        assert {"routing/routes/daemon.py", "sluicemq/kafka_io/clients.py"} <= set(packed.namelist())
+        assert {"routing/worker_daemon.py", "sluicemq/kafka_io/clients.py"} <= set(packed.namelist())

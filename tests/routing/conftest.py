@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from pyspark.sql import SparkSession
 
-from routing.sources import register_sources
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.routes.sources import register_sources
 from tests.conftest import LiveKafka
 from tests.routing.broker import Broker
 from tests.spark_session import spark_session

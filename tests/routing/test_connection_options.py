@@ -6,17 +6,17 @@ import pytest
 from pyspark.errors import PySparkException
 
 from routing import job
-from routing.connection_options import connection_options
 from routing.failures import Failure
 from routing.messages.datasource import MqttMessages
 from routing.records import sink_options
 from routing.replay import job as replay_job
-from routing.replay.replay import Replay
-from routing.routes.datasource import MqttRoutes
 from sluicemq.kafka_config.errors import KafkaAccessError, KafkaConfigError
 from sluicemq.kafka_config.security import PasswordLogin
 from sluicemq.kafka_config.source import source_options
 from sluicemq.kafka_io import KafkaConnection
+from sluicemq.replay.replay import Replay
+from sluicemq.routes.connection_options import connection_options
+from sluicemq.routes.datasource import MqttRoutes
 
 PASSWORD = "correct-horse"
 
@@ -36,7 +36,7 @@ def config(tmp_path, mock_kafka):
     [(MqttMessages, {}), *((MqttRoutes, {"view": view}) for view in ("routes", "subscriptions", "changes"))],
 )
 def test_an_executor_gets_the_connection_without_the_file(config, monkeypatch, source, view):
-    monkeypatch.setattr("routing.connection_options.check_access", lambda *_, **__: True)
+    monkeypatch.setattr("sluicemq.routes.connection_options.check_access", lambda *_, **__: True)
     connection = KafkaConnection.load(None, config)
     options = connection_options(connection)
     shipped = pickle.dumps(source(options | view).reader(None))

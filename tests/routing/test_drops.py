@@ -8,13 +8,13 @@ from routing.size_guard import SizeLimits, drop_oversize
 from routing.supervision.generations import Generation
 from routing.supervision.planning import QueryPlan
 from routing.supervision.survey import Survey
-from routing.transforms.drops import reported_to
 from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.contracts import drop_record
 from sluicemq.contracts.drop_record import MISSING_TOPIC, OVERSIZE, Drop
 from sluicemq.contracts.probe_record import is_answer
 from sluicemq.contracts.publish_record import QOS_HEADERS, RouteHit, routes_header
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.router_steps.drops import reported_to
 
 pytestmark = pytest.mark.integration
 

@@ -7,10 +7,10 @@ from routing.failures import Failure
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
 from routing.pipeline import route
-from routing.transforms.routed import ReroutedRange
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KIND, encode_fence_headers
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.router_steps.routed import ReroutedRange
 from tests.routing import rows
 from tests.routing.running import running_router
 

@@ -7,10 +7,7 @@ import pytest
 from pyspark.sql import SparkSession
 
 from routing.pipeline import route
-from routing.replay.replay import replayed
-from routing.routes.datasource import MqttRoutes
 from routing.supervision.survey import survey_table
-from routing.transforms.explained import explain_targets
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_record import clients_of
 from sluicemq.contracts.probe_record import encode_application_headers, encode_persisted_headers
@@ -21,6 +18,9 @@ from sluicemq.contracts.routed_record import decode_route
 from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.topics import matches
 from sluicemq.kafka_config.source import source_options
+from sluicemq.replay.replay import replayed
+from sluicemq.router_steps.explained import explain_targets
+from sluicemq.routes.datasource import MqttRoutes
 from tests.routing import rows
 from tests.routing.broker import Broker
 from tests.routing.running import running_router

@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-from routing.routes.kafka import RouteLog
 from sluicemq.formats.errors import PositionError
 from sluicemq.formats.positions import LATEST, LogPosition, encode_offsets
+from sluicemq.routes.kafka import RouteLog
 from tests.routing.broker import Broker
 
 

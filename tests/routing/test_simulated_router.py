@@ -9,7 +9,6 @@ from pyspark.errors import PySparkException
 
 from bench.chaos.plan import DERIVED, MOVED
 from routing.pipeline import route
-from routing.routes.partition import RoutePartition
 from sluicemq.contracts import probe_record, publish_record, subscription_record
 from sluicemq.contracts.application_shares import share_target
 from sluicemq.contracts.hooked_record import PASSED_PREFIX, encode_review, is_transformable
@@ -29,6 +28,7 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches, shape_of
 from sluicemq.kafka_io.recipient_lists import RecipientLists
+from sluicemq.routes.partition import RoutePartition
 from tests.routing import rows
 from tests.routing.hooks.test_hooks import hooks
 from tests.simulation.hooks import DERIVE, MARK, MOVE, REDACT, VALIDATE, Hooks, hooks_file
@@ -101,7 +101,7 @@ def tables(monkeypatch, tmp_path):
 
     def read(seed):
         log, lists = SubscriptionLog(seed), RecipientLists(PARTITIONS, lambda: SHARING)
-        monkeypatch.setattr("routing.routes.partition.RouteLog", lambda *_: log)
+        monkeypatch.setattr("sluicemq.routes.partition.RouteLog", lambda *_: log)
         real_rows, routes = [], []
         for number, subscriptions in enumerate(log.subscriptions):
             partition = RoutePartition("unused", TOPICS, number, tmp_path / str(seed))

@@ -52,7 +52,7 @@ def test_a_new_wheel_replaces_the_old_one(wheel: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "program",
     [
-        "import routing.routes.daemon as used",
+        "import routing.worker_daemon as used",
         "import sinks.daemon as used",
         # Alembic needs its migration scripts as files.
         "import stores as used; used.open_store('sqlite:///store.db').close()",

@@ -6,14 +6,14 @@ import pytest
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F  # noqa: N812
 
-from routing.columns.candidates import (
+from sluicemq.formats.topics import Shape, candidate_keys, matches, shape_of
+from sluicemq.router_steps.columns.candidates import (
     MAX_COMPILED_DEPTH,
     MAX_COMPILED_SHAPES,
     candidate_of_shape,
     candidates_of_shapes,
     split_shapes,
 )
-from sluicemq.formats.topics import Shape, candidate_keys, matches, shape_of
 
 LEVELS = ["", "a", "b", "€", "$x", "a b", "\\", "x" * 40]
 

@@ -13,14 +13,14 @@ from pyspark.sql import DataFrame, SparkSession
 from routing.errors import ReplayError
 from routing.replay import run
 from routing.replay.job import parse_arguments
-from routing.replay.replay import Replay
 from routing.replay.run import ReplayRequest, run_replay
-from routing.routes.assumptions import Assumptions
-from routing.routes.kafka import RouteLog
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.publish_record import RouteHit
 from sluicemq.contracts.routed_record import decode_route
 from sluicemq.formats.positions import LATEST, encode_offsets
+from sluicemq.replay.replay import Replay
+from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.kafka import RouteLog
 from tests.routing.broker import Broker
 from tests.spark_session import submit_environment
 

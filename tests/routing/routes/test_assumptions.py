@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from routing.errors import ChangeError
-from routing.routes.assumptions import NOWHERE, Assumptions
 from sluicemq.contracts.application_shares import share_target
 from sluicemq.contracts.kafka_topics import subscription_partition
 from sluicemq.contracts.subscription_record import SubscriptionRecord, decode
+from sluicemq.routes.assumptions import NOWHERE, Assumptions
 
 
 def records(*add: dict[str, Any]) -> list[SubscriptionRecord]:

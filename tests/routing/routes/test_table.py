@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from routing.routes import table
-from routing.routes.changes import Latest, read_changes
-from routing.routes.table import CHANGES_SCHEMA, empty_state, merge, supersede, topics_of
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, routes_of
 from sluicemq.contracts.subscription_record import SubscriptionRecord, decode, encode_key, encode_value
+from sluicemq.routes import table
+from sluicemq.routes.changes import Latest, read_changes
+from sluicemq.routes.table import CHANGES_SCHEMA, empty_state, merge, supersede, topics_of
 
 Log = Sequence[tuple[bytes, bytes | None]]
 

@@ -6,12 +6,12 @@ import pytest
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession
 
-from routing.transforms.explained import explain_clients, explain_targets
-from routing.transforms.in_band import drop_in_band
 from sluicemq.contracts.route_table import routes_of
 from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.message_table import SUBSCRIPTIONS_TABLE_DDL
 from sluicemq.formats.topics import Shape
+from sluicemq.router_steps.explained import explain_clients, explain_targets
+from sluicemq.router_steps.in_band import drop_in_band
 from tests.routing import rows
 
 pytestmark = pytest.mark.integration

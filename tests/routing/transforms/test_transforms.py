@@ -4,16 +4,16 @@ import pytest
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession
 
-from routing.transforms.candidates import explode_candidates
-from routing.transforms.publishes import read_publishes
-from routing.transforms.routed import address_records
-from routing.transforms.targets import join_routes
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.contracts.publish_record import decode
 from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, takes
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import Shape
+from sluicemq.router_steps.candidates import explode_candidates
+from sluicemq.router_steps.publishes import read_publishes
+from sluicemq.router_steps.routed import address_records
+from sluicemq.router_steps.targets import join_routes
 from tests.routing import rows
 
 pytestmark = pytest.mark.integration

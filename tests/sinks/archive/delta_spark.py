@@ -12,12 +12,12 @@ from pathlib import Path
 from pyspark.sql import DataFrame, SparkSession
 
 import sluicemq.spark as mqtt
-from routing.replay.replay import Replay
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.errors import PositionLostError
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.archive import DELTA_LOG, DELTA_SETTINGS, PLAIN_COLUMNS
+from sluicemq.replay.replay import Replay
 
 _VACUUM = "vacuum"
 

@@ -15,7 +15,6 @@ from pyspark.sql import DataFrame, SparkSession
 
 import sluicemq.spark as mqtt
 from routing.pipeline import route
-from routing.replay.replay import Replay
 from sinks.archive.commits import Commits, DataFile
 from sinks.archive.compaction import CompactionSettings, compact_hours
 from sinks.archive.folder import AlreadyExistsError, Folder
@@ -27,6 +26,7 @@ from sinks.supervision import Supervisor
 from sluicemq.contracts import publish_record
 from sluicemq.formats.archive import PARTITION_COLUMNS, PLAIN_COLUMNS, RAW_COLUMNS
 from sluicemq.formats.topics import Shape
+from sluicemq.replay.replay import Replay
 from tests.job_process import kill_jvm
 from tests.routing import rows as routing_rows
 from tests.sinks.process import sink_process, wait_until_started

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.caching import built_once
-from routing.columns.headers import publisher_headers
 from sluicemq.columns.headers import header_bytes, in_band_routes, known_headers
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
 from sluicemq.formats.topics import MAX_TOPIC_BYTES
+from sluicemq.router_steps.columns.caching import built_once
+from sluicemq.router_steps.columns.headers import publisher_headers
 
 _OVERHEAD_BYTES = 4096
 """Allowance for Kafka's batch and record framing, the id and probe answer headers; they take a few hundred bytes."""

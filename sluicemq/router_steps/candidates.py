@@ -6,10 +6,15 @@ from typing import NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.caching import built_once
-from routing.columns.candidates import candidate_of_shape, fitting_shapes, generic_candidate, split_shapes
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.topics import Shape
+from sluicemq.router_steps.columns.caching import built_once
+from sluicemq.router_steps.columns.candidates import (
+    candidate_of_shape,
+    fitting_shapes,
+    generic_candidate,
+    split_shapes,
+)
 
 
 def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFrame:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from routing.transforms.old_markers import drop_old_markers
+from routing.old_markers import drop_old_markers
 from sluicemq.contracts.probe_record import encode_application_headers, encode_headers
 from sluicemq.formats.message_table import PROBE_KEY
 

@@ -17,8 +17,6 @@ from typing import TYPE_CHECKING
 from pyspark.sql.datasource import DataSource, DataSourceReader, DataSourceStreamReader, InputPartition
 from pyspark.sql.types import StructType
 
-from routing.connection_options import check_options, load_connection
-from routing.routes.assumptions import Assumptions
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.route_table import ROUTES_TABLE_DDL
@@ -26,6 +24,8 @@ from sluicemq.formats.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABL
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.connection_options import check_options, load_connection
 
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
@@ -66,7 +66,7 @@ class MqttRoutes(DataSource):
         skipped: Kafka topics, joined by spaces, whose routes stay even if they are missing.
         lists: Groups persistent DEVICEs as the router does (contracts.record_format.Sharing); `{}` has the defaults.
         as_of: Fixes the table at a log position (sluicemq.formats.positions) instead of reading it live.
-        assume: What-if changes (routing.routes.assumptions).
+        assume: What-if changes (sluicemq.routes.assumptions).
         incomplete: `allow` accepts a past table that compaction may have left incomplete, instead of failing.
         start, end: The range of the view `changes`; by default earliest to latest. A stream has no end.
     """
@@ -83,7 +83,7 @@ class MqttRoutes(DataSource):
 
     def reader(self, schema: StructType) -> DataSourceReader:
         """A reader for the options given."""
-        from routing.routes.readers import ChangesReader, PastReader
+        from sluicemq.routes.readers import ChangesReader, PastReader
 
         if self._view == "changes":
             return ChangesReader(
@@ -109,7 +109,7 @@ class MqttRoutes(DataSource):
 
     def streamReader(self, schema: StructType) -> DataSourceStreamReader:  # noqa: N802 - Spark's name.
         """A stream of changes; raises `ValueError` for any other view."""
-        from routing.routes.readers import ChangesStreamReader
+        from sluicemq.routes.readers import ChangesStreamReader
 
         if self._view != "changes":
             raise ValueError('only the changes view supports streaming: add .option("view", "changes")')
@@ -154,14 +154,14 @@ class MqttRoutesReader(DataSourceReader):
 
     def partitions(self) -> list[InputPartition]:
         """One input partition per Kafka partition."""
-        from routing.routes.kafka import RouteLog  # Only the processes that read need a Kafka client.
+        from sluicemq.routes.kafka import RouteLog  # Only the processes that read need a Kafka client.
 
         count = RouteLog(self._bootstrap, self._topics.subscriptions).partitions()
         return [InputPartition(number) for number in range(count)]
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         """The rows of one partition, as of now."""
-        from routing.routes.partition import RoutePartition
+        from sluicemq.routes.partition import RoutePartition
 
         reading = RoutePartition(self._bootstrap, self._topics, int(partition.value), self._directory)
         return reading.batches(self._shapes, self._skipped, self._sharing)

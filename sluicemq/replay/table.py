@@ -6,18 +6,18 @@ from typing import Any
 
 from pyspark.sql import DataFrame, SparkSession
 
-from routing.connection_options import connection_options
-from routing.routes.assumptions import Assumptions
-from routing.routes.datasource import MqttRoutes
-from routing.routes.kafka import RouteLog
-from routing.sources import register_sources
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.positions import LATEST, LogPosition, PositionLike, encode_offsets
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.connection_options import connection_options
+from sluicemq.routes.datasource import MqttRoutes
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.sources import register_sources
 
 Rows = DataFrame | Iterable[Mapping[str, Any]]
-"""What-if subscriptions: a small DataFrame, or dicts (routing.routes.assumptions.Assumptions.of)."""
+"""What-if subscriptions: a small DataFrame, or dicts (sluicemq.routes.assumptions.Assumptions.of)."""
 
 
 @dataclass(frozen=True)
@@ -25,7 +25,7 @@ class ChosenTable:
     """A subscription table at a fixed position."""
 
     routes: DataFrame
-    """sluicemq.contracts.route_table without probe rows; what-if rows have a null version. Cached until `routes.unpersist()`."""
+    """The route table without probe rows; what-if rows have a null version. Cached until `routes.unpersist()`."""
     subscriptions: DataFrame
     """sluicemq.formats.message_table.SUBSCRIPTIONS_TABLE_DDL at the same position; not cached."""
     version: Mapping[int, int]

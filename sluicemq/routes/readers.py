@@ -9,14 +9,14 @@ from pyspark.sql.datasource import DataSourceReader, InputPartition
 from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import StructType
 
-from routing.routes.assumptions import Assumptions
-from routing.routes.kafka import RouteLog
-from routing.routes.log_stream import LogPart, LogStreamReader
-from routing.routes.past import PastPartition
-from routing.routes.views import batches_of, change_rows, subscription_rows
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.positions import LogPosition
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.log_stream import LogPart, LogStreamReader
+from sluicemq.routes.past import PastPartition
+from sluicemq.routes.views import batches_of, change_rows, subscription_rows
 
 
 @dataclass

@@ -5,15 +5,15 @@ from collections.abc import Sequence
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.transforms.candidates import explode_candidates
-from routing.transforms.publishes import read_publishes
-from routing.transforms.targets import join_routes, takes
 from sluicemq.columns.header_values import header_number, header_text
 from sluicemq.columns.headers import listed_targets
 from sluicemq.contracts.route_table import NODE, NODE0
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
+from sluicemq.router_steps.candidates import explode_candidates
+from sluicemq.router_steps.publishes import read_publishes
+from sluicemq.router_steps.targets import join_routes, takes
 
 TABLE, ASSUMED, IN_BAND = "table", "assumed", "in-band"
 """Where a route comes from: the subscription table; what-if changes to it; the message's own header."""

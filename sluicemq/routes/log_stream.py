@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pyspark.sql.datasource import DataSourceStreamReader, InputPartition
 from pyspark.sql.streaming.datasource import ReadLimit, SupportsTriggerAvailableNow
 
-from routing.routes.kafka import RouteLog
 from sluicemq.formats.positions import LogPosition
+from sluicemq.routes.kafka import RouteLog
 
 
 @dataclass

@@ -20,14 +20,14 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 from routing.errors import PastTableError
-from routing.routes.assumptions import NOWHERE
-from routing.routes.changes import Latest, read_changes
-from routing.routes.kafka import RouteLog
-from routing.routes.partition import route_rows
-from routing.routes.snapshot import STREAM_ROWS
-from routing.routes.table import empty_state, merge
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.assumptions import NOWHERE
+from sluicemq.routes.changes import Latest, read_changes
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.partition import route_rows
+from sluicemq.routes.snapshot import STREAM_ROWS
+from sluicemq.routes.table import empty_state, merge
 
 LAG_SETTING = "min.compaction.lag.ms"
 

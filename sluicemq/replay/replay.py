@@ -12,18 +12,18 @@ from pathlib import Path
 from pyspark.sql import DataFrame, SparkSession
 
 from routing.pipeline import route
-from routing.replay.records import read_archive, read_range
-from routing.replay.table import ChosenTable, Rows, assume, choose_table
-from routing.routes.kafka import RouteLog
 from routing.size_guard import SizeLimits
-from routing.transforms.explained import explain_clients, explain_targets
-from routing.transforms.in_band import drop_in_band
 from sluicemq.columns.messages import without_probes
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition, PositionLike
 from sluicemq.kafka_io import Kafka, KafkaConnection
 from sluicemq.kafka_io.preflight import check_access
+from sluicemq.replay.records import read_archive, read_range
+from sluicemq.replay.table import ChosenTable, Rows, assume, choose_table
+from sluicemq.router_steps.explained import explain_clients, explain_targets
+from sluicemq.router_steps.in_band import drop_in_band
+from sluicemq.routes.kafka import RouteLog
 
 GENERATION = 0
 """No router uses this number. It would appear only in probe answers, and probes are not replayed."""
@@ -94,7 +94,7 @@ class Replay:
         )
 
     def explain(self, records: DataFrame, table: ChosenTable, in_band: bool = True) -> DataFrame:
-        """Who would get each message, and why (routing.transforms.explained.explain_clients)."""
+        """Who would get each message, and why (sluicemq.router_steps.explained.explain_clients)."""
         targets = explain_targets(replayed(records, table.assumed, in_band), table.routes, table.shapes)
         return explain_clients(targets, table.subscriptions)
 

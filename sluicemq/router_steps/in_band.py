@@ -5,9 +5,9 @@ from collections.abc import Collection
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.headers import publisher_headers
 from sluicemq.columns.headers import HEADERS_DDL, in_band_routes, single_routes
 from sluicemq.formats import headers as h
+from sluicemq.router_steps.columns.headers import publisher_headers
 
 
 def drop_in_band(records: DataFrame, filters: Collection[str] | None = None) -> DataFrame:

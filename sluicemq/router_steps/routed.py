@@ -7,9 +7,6 @@ from typing import NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.caching import built_once
-from routing.columns.headers import answer_headers, routed_headers
-from routing.columns.offsets import has_reached
 from sluicemq.columns.headers import HEADERS_DDL
 from sluicemq.contracts.application_shares import MAX_TARGET, TARGET_PATTERN
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -18,6 +15,9 @@ from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, SHARE
 from sluicemq.contracts.routed_record import RULE_STRIDE
 from sluicemq.formats.message_topics import NODE_ID_PATTERN
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
+from sluicemq.router_steps.columns.caching import built_once
+from sluicemq.router_steps.columns.headers import answer_headers, routed_headers
+from sluicemq.router_steps.columns.offsets import has_reached
 
 
 @dataclass(frozen=True)

@@ -9,9 +9,9 @@ No thread may run before the fork: these imports start none.
 import pyspark.worker
 from pyspark.daemon import manager
 
-import routing.routes.partition
+import sluicemq.routes.partition
 
-__all__ = ["pyspark", "routing"]
+__all__ = ["pyspark", "sluicemq"]
 
 if __name__ == "__main__":
     manager()

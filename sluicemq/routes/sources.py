@@ -8,7 +8,7 @@ from weakref import WeakSet
 from pyspark.sql import SparkSession
 
 from routing.messages.datasource import MqttMessages
-from routing.routes.datasource import MqttRoutes
+from sluicemq.routes.datasource import MqttRoutes
 
 _registered: WeakSet[SparkSession] = WeakSet()
 

@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.caching import built_once
-from routing.columns.offsets import has_reached
 from routing.failures import FENCED
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.formats import headers as h
+from sluicemq.router_steps.columns.caching import built_once
+from sluicemq.router_steps.columns.offsets import has_reached
 
 
 def check_fence(fences_from: Mapping[int, int]) -> Column:

@@ -15,11 +15,19 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 from routing.errors import LogTruncatedError
-from routing.routes import snapshot as snapshots
-from routing.routes.changes import read_changes
-from routing.routes.kafka import RouteLog
-from routing.routes.snapshot import STREAM_ROWS, Snapshot, Source
-from routing.routes.table import (
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.probe_record import PROBE_KIND
+from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.route_table import DEVICE
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.recipient_lists import RecipientLists
+from sluicemq.routes import snapshot as snapshots
+from sluicemq.routes.changes import read_changes
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.snapshot import STREAM_ROWS, Snapshot, Source
+from sluicemq.routes.table import (
     CHANGES_SCHEMA,
     broadcast_filters,
     destinations,
@@ -30,14 +38,6 @@ from routing.routes.table import (
     supersede,
     topics_of,
 )
-from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.probe_record import PROBE_KIND
-from sluicemq.contracts.record_format import Sharing
-from sluicemq.contracts.route_table import DEVICE
-from sluicemq.formats.message_table import PROBE_KEY
-from sluicemq.kafka_config.timeouts import round_trip
-from sluicemq.kafka_io import Kafka
-from sluicemq.kafka_io.recipient_lists import RecipientLists
 
 ROUTES_SCHEMA = pa.schema(
     [

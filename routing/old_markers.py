@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.caching import built_once
-from routing.columns.offsets import has_reached
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.router_steps.columns.caching import built_once
+from sluicemq.router_steps.columns.offsets import has_reached
 
 
 def drop_old_markers(records: DataFrame, ends: Mapping[int, int]) -> DataFrame:

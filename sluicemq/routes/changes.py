@@ -10,12 +10,12 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 import pyarrow.json as pj  # type: ignore[import-untyped]
 
-from routing.routes.table import CHANGES_SCHEMA
 from sluicemq.contracts import subscription_record
 from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
 from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, shape_of
+from sluicemq.routes.table import CHANGES_SCHEMA
 
 _FIELDS = pa.schema(
     [

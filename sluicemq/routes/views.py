@@ -5,14 +5,14 @@ from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from routing.routes.assumptions import NOWHERE
-from routing.routes.kafka import RouteLog
-from routing.routes.past import PastPartition
 from sluicemq.contracts.route_table import routes_of
 from sluicemq.contracts.subscription_record import SubscriptionRecord, decode, decode_key
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.positions import record_time
 from sluicemq.formats.topics import parse_share
+from sluicemq.routes.assumptions import NOWHERE
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.past import PastPartition
 
 BATCH_ROWS = 8_192
 """Rows in a record batch: they are Python objects until then."""

@@ -5,11 +5,11 @@ from collections.abc import Collection, Mapping
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.columns.caching import built_once
-from routing.columns.fences import check_fence
-from routing.columns.headers import is_acknowledged, probing_node
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.contracts.route_table import APPSHARE, KAFKA, NODE, NODE0, PERSISTED, SHARE
+from sluicemq.router_steps.columns.caching import built_once
+from sluicemq.router_steps.columns.fences import check_fence
+from sluicemq.router_steps.columns.headers import is_acknowledged, probing_node
 
 _TABLE_COLUMNS = ("table_partition", "table_version")
 

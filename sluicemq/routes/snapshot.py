@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from routing.routes.table import BLOCK_ROWS, STATE_SCHEMA
+from sluicemq.routes.table import BLOCK_ROWS, STATE_SCHEMA
 
 FORMAT = 4
 """Increment when the format changes; files of other formats are ignored."""
