@@ -93,7 +93,7 @@ bench: $(INSTALLED) $(JARS) ## Run the benchmarks and their baselines: table, JS
 	$(BIN)/python -m bench $(BENCH_ARGS)
 
 chaos: $(INSTALLED) $(JARS) ## Inject random faults under traffic, and check every delivery
-	$(BIN)/python -m bench.chaos $(CHAOS_ARGS)
+	$(BIN)/python -m tests.chaos $(CHAOS_ARGS)
 
 up: $(INSTALLED)-embedded,admin ## Run a full stack on ./data until Ctrl-C; UP_ARGS adds flags
 	@$(BIN)/sluicemq up --data data --kafka-port 9092 $(UP_ARGS)

@@ -28,7 +28,7 @@ SEQUENCES = (
     ("tests/admin/api/",),
 )
 """Groups by path prefix; the longest match counts. One worker runs each row, and the rows start in this order."""
-SENSITIVE = ("tests/bench/chaos/test_run.py", "tests/routing/test_job.py", "tests/storm/")
+SENSITIVE = ("tests/chaos/test_run.py", "tests/routing/test_job.py", "tests/storm/")
 """The groups that suffer most from a busy machine. One worker runs them, once the others have stopped."""
 GROUPS = [group for sequence in (*SEQUENCES, SENSITIVE) for group in sequence]
 _SENSITIVE_SCOPE = SENSITIVE[0]

@@ -5,12 +5,12 @@ from contextlib import closing
 import pytest
 
 from admin.stack.embedded import StackOptions, embedded_stack
-from bench.chaos.broker_failures import BrokerFailures
-from bench.chaos.deployment import Deployment
-from bench.chaos.faults import STOP
-from bench.chaos.plan import GATEWAY_SETTINGS, Options
-from bench.chaos.report import closing_line
-from bench.chaos.timeline import Timeline
+from tests.chaos.broker_failures import BrokerFailures
+from tests.chaos.deployment import Deployment
+from tests.chaos.faults import STOP
+from tests.chaos.plan import GATEWAY_SETTINGS, Options
+from tests.chaos.report import closing_line
+from tests.chaos.timeline import Timeline
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 

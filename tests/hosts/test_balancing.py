@@ -4,8 +4,8 @@ import socket
 
 import pytest
 
-from bench.chaos.history import Node
 from bench.load import packets
+from tests.chaos.history import Node
 from tests.hosts import certificates, network
 from tests.hosts.commands import wait_for
 from tests.hosts.logs import check_log

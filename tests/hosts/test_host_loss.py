@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.chaos.history import GATEWAY, KAFKA, ROUTER, SINK, STORE
+from tests.chaos.history import GATEWAY, KAFKA, ROUTER, SINK, STORE
 from tests.hosts import kafka
 from tests.hosts.commands import wait_for
 from tests.hosts.host import Host

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from bench.chaos.history import EDGE, Failure, Node
+from tests.chaos.history import EDGE, Failure, Node
 from tests.hosts import network
 from tests.hosts.commands import wait_for
 from tests.hosts.recipe import SITE

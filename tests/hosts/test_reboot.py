@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.chaos.history import ROLES
+from tests.chaos.history import ROLES
 from tests.hosts.commands import wait_for
 from tests.hosts.logs import check_log
 from tests.hosts.recipe import H1, H2, H3, SERVICES

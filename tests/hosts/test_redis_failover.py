@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.chaos.history import STORE
+from tests.chaos.history import STORE
 from tests.hosts.commands import wait_for
 from tests.hosts.sentinel import SENTINEL, settled_primary
 from tests.hosts.traffic import checked_traffic

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.chaos import history
+from tests.chaos import history
 from tests.hosts.commands import wait_for
 from tests.hosts.recipe import H3, WORKERS, follow, prepare
 from tests.hosts.traffic import checked_traffic

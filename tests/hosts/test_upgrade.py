@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.chaos.history import GATEWAY
+from tests.chaos.history import GATEWAY
 from tests.hosts.recipe import GATEWAYS, H3, MACHINES, SLUICEMQ, select_release
 from tests.hosts.releases import CURRENT, PREVIOUS
 from tests.hosts.traffic import checked_traffic

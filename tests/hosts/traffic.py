@@ -8,13 +8,13 @@ from contextlib import contextmanager
 
 import rich
 
-from bench.chaos.context import RunContext, StuckError, until
-from bench.chaos.history import NEVER, Failure, History, Node
-from bench.chaos.plan import APPLICATIONS_FILTER, Options
-from bench.chaos.report import first_violations, verdict_table, write_history
-from bench.chaos.timeline import Timeline
-from bench.chaos.verdict import judge
-from bench.chaos.workload import Workload
+from tests.chaos.context import RunContext, StuckError, until
+from tests.chaos.history import NEVER, Failure, History, Node
+from tests.chaos.plan import APPLICATIONS_FILTER, Options
+from tests.chaos.report import first_violations, verdict_table, write_history
+from tests.chaos.timeline import Timeline
+from tests.chaos.verdict import judge
+from tests.chaos.workload import Workload
 from tests.hosts.certificates import client_context
 from tests.hosts.commands import wait_for
 from tests.hosts.recipe import GATEWAYS, H3, PASSWORD, SLUICEMQ

@@ -32,7 +32,7 @@ REQUIRED = {
     "a router failover": "tests/routing/test_job.py::test_failover",
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
     "a chaos run that checks counted drops": (
-        "tests/bench/chaos/test_run.py::test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail[small]"
+        "tests/chaos/test_run.py::test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail[small]"
     ),
     "a reconnect storm": "tests/storm/test_storm.py::test_all_devices",
     "firmware for a fleet": "tests/storm/test_storm.py::test_an_image",

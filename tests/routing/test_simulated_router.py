@@ -7,7 +7,6 @@ from random import Random
 import pytest
 from pyspark.errors import PySparkException
 
-from bench.chaos.plan import DERIVED, MOVED
 from routing.pipeline import route
 from sluicemq.contracts import probe_record, publish_record, subscription_record
 from sluicemq.contracts.application_shares import share_target
@@ -29,6 +28,7 @@ from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches, shape_of
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.routes.partition import RoutePartition
+from tests.chaos.plan import DERIVED, MOVED
 from tests.routing import rows
 from tests.routing.hooks.test_hooks import hooks
 from tests.simulation.hooks import DERIVE, MARK, MOVE, REDACT, VALIDATE, Hooks, hooks_file

@@ -8,11 +8,6 @@ from functools import partial
 
 from admin.clients.commands import Commands
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from bench.chaos import history
-from bench.chaos.history import DISCONNECTED, NEVER, Change, Wait
-from bench.chaos.plan import V4, V5, PublisherPlan, SubscriberPlan
-from bench.chaos.traffic import Publisher, Subscriber
-from bench.chaos.workload import client_of
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import Properties
@@ -25,6 +20,11 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.session_event import CHANGE, DISCONNECT
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.kafka_io.writing import Writer
+from tests.chaos import history
+from tests.chaos.history import DISCONNECTED, NEVER, Change, Wait
+from tests.chaos.plan import V4, V5, PublisherPlan, SubscriberPlan
+from tests.chaos.traffic import Publisher, Subscriber
+from tests.chaos.workload import client_of
 from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 

@@ -11,8 +11,6 @@ from types import SimpleNamespace
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.cluster.questions import Questions
 from admin.cluster.states import ALIVE
-from bench.chaos.context import until
-from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
 from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
@@ -24,6 +22,8 @@ from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.kafka_io import KafkaException
 from sluicemq.kafka_io.writing import Writer
+from tests.chaos.context import until
+from tests.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
 from tests.simulation import retention, store
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
 from tests.simulation.growing import try_to_grow

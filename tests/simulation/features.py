@@ -6,7 +6,8 @@ A feature publishes below `ROOT/<its name>`, so that features cannot hide each o
 from dataclasses import replace
 from itertools import product
 
-from bench.chaos.plan import (
+from sluicemq.formats.system_topics import PRESENCE
+from tests.chaos.plan import (
     DERIVED,
     MOVED,
     V4,
@@ -18,7 +19,6 @@ from bench.chaos.plan import (
     SubscriberPlan,
     twins,
 )
-from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation.clients import (
     AdministeredPlan,
     CarelessPlan,

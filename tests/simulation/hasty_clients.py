@@ -4,11 +4,11 @@ import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
 
-from bench.chaos.plan import PublisherPlan, SubscriberPlan
-from bench.chaos.traffic import Publisher, Subscriber
 from edge.client import ConnectionLostError
 from edge.mqtt.protocol import PacketType
 from sluicemq.formats.topics import matches
+from tests.chaos.plan import PublisherPlan, SubscriberPlan
+from tests.chaos.traffic import Publisher, Subscriber
 from tests.simulation.omissions import omit_packets
 
 _AT_ONCE = 0.0001

@@ -5,8 +5,6 @@ import re
 from dataclasses import dataclass
 from functools import cached_property
 
-from bench.chaos.history import HOOK_MARK
-from bench.chaos.plan import DERIVED, MOVED
 from routing.hooks.configuration import HooksConfiguration
 from sluicemq.contracts import retained_record
 from sluicemq.contracts.hooked_record import (
@@ -22,6 +20,8 @@ from sluicemq.contracts.retained_record import HookStamp
 from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 from sluicemq.formats import headers as h
 from sluicemq.formats.sparkplug_topics import CERTIFICATE_PATTERN, is_birth
+from tests.chaos.history import HOOK_MARK
+from tests.chaos.plan import DERIVED, MOVED
 
 MARK = f"SELECT concat(payload, binary('{HOOK_MARK.decode()}')) AS payload FROM messages"  # noqa: S608
 """A payload shows whether it has passed this, and how often."""

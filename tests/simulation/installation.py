@@ -11,7 +11,7 @@ from tests.simulation.machine.scheduler import scheduler
 
 _ROLES = ("coordinator", "edge.gateway")
 _NUMBERED = (
-    *("admin", "bench", "coordinator", "edge", "sinks"),
+    *("admin", "bench", "coordinator", "edge", "sinks", "tests.chaos"),
     *("sluicemq.contracts", "sluicemq.kafka_io", "sluicemq.stores", "sluicemq.telemetry"),
     *("tests.simulation", "asyncio", "concurrent.futures", "threading"),
 )

@@ -10,8 +10,6 @@ from contextlib import suppress
 
 from admin.clients.commands import Commands
 from admin.clients.errors import NotReadyError
-from bench.chaos.history import LoginVisit
-from bench.chaos.plan import V4, V5, WILLS
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
@@ -23,6 +21,8 @@ from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.identity.answers import Rules
 from sluicemq.identity.filter_rules import FILTER, WITHHOLD
 from sluicemq.kafka_io.writing import Writer
+from tests.chaos.history import LoginVisit
+from tests.chaos.plan import V4, V5, WILLS
 from tests.simulation.clients import ADMINISTRATORS_KAFKA, RestartingPlan
 from tests.simulation.features import APPLICATION, ROOT
 from tests.simulation.kafka.broker import broker

@@ -1,9 +1,9 @@
 """Kafka's log cleaner, as early as the guarantees allow: they assume that no reader falls behind the retention."""
 
-from bench.chaos.history import NEVER
 from sluicemq.contracts.consumer_groups import sessions_group, shares_group
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.router_record import POSITIONS
+from tests.chaos.history import NEVER
 from tests.simulation import store
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.scheduler import scheduler

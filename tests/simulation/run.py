@@ -13,16 +13,16 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from admin.share_entities import entity_topic
-from bench.chaos.context import RunContext, until
-from bench.chaos.drop_counts import Totals
-from bench.chaos.history import EDGE, NEVER, DropCounts, Failure, History, Node
-from bench.chaos.plan import Options
-from bench.chaos.verdict import judge
-from bench.chaos.workload import Workload
 from sluicemq.contracts import state_record
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.kafka_io.topics import create_topics
+from tests.chaos.context import RunContext, until
+from tests.chaos.drop_counts import Totals
+from tests.chaos.history import EDGE, NEVER, DropCounts, Failure, History, Node
+from tests.chaos.plan import Options
+from tests.chaos.verdict import judge
+from tests.chaos.workload import Workload
 from tests.simulation import limits, logins, store, tenants
 from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster

@@ -6,9 +6,9 @@ Most things are left out of most seeds. Those that remain then meet often, which
 from dataclasses import dataclass, replace
 from random import Random
 
-from bench.chaos.history import Limits
-from bench.chaos.plan import SHARING, ClientPlan
 from sluicemq.contracts.record_format import Sharing
+from tests.chaos.history import Limits
+from tests.chaos.plan import SHARING, ClientPlan
 from tests.simulation import limits
 from tests.simulation.cluster import Layout
 from tests.simulation.faults import BACKGROUND, FAULTS

@@ -3,15 +3,15 @@
 import re
 from dataclasses import replace
 
-from bench.chaos.history import History
-from bench.chaos.verdict import Guarantee, Verdict, judge
-from bench.chaos.workload import Workload
 from edge.gateway.access import access
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.identity.answers import NO_RULES, ClientType, Rules, Success
 from sluicemq.identity.chain import Chain
 from sluicemq.identity.filter_rules import FILTER
+from tests.chaos.history import History
+from tests.chaos.verdict import Guarantee, Verdict, judge
+from tests.chaos.workload import Workload
 
 TENANTS = ("acme", "customers/globex")
 AUTHENTICATING = {"providers": ("jwt",)}

@@ -2,8 +2,8 @@
 
 import itertools
 
-from bench.chaos.plan import SubscriberPlan
 from sluicemq.formats.topics import parse_share
+from tests.chaos.plan import SubscriberPlan
 from tests.simulation.limits import traits_of as traits_of_limits
 from tests.simulation.scenario import scenario_of
 

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from admin.stack.embedded import StackOptions
-from bench.chaos.plan import DERIVED, MOVED
 from edge.mqtt.packets import Will
+from tests.chaos.plan import DERIVED, MOVED
 from tests.live.peers import TIMEOUT
 from tests.simulation.hooks import DERIVE, MARK, MOVE, REDACT, VALIDATE, hooks_file
 from tests.stacks import disposable_stack

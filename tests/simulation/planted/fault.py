@@ -6,7 +6,7 @@ from collections.abc import Sequence, Set
 from dataclasses import dataclass
 from types import CodeType
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.traits import seeds_with
 
 

@@ -1,6 +1,6 @@
 """Faults that let messages bypass the hooks, or repeat what the hooks produce."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {

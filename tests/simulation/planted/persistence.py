@@ -1,6 +1,6 @@
 """Faults in a persistent session's queue, and in its QoS 2 deliveries."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {

@@ -1,6 +1,6 @@
 """Faults on a message's way from its publisher to the router, and in the router's handovers."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {

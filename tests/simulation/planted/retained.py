@@ -1,6 +1,6 @@
 """Faults in retained messages."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {

@@ -1,6 +1,6 @@
 """Faults in takeovers, in fencing, and in wills."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {

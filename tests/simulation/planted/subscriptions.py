@@ -1,6 +1,6 @@
 """Faults in what a subscription, a change of it or a share group's member is owed."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {

@@ -1,6 +1,6 @@
 """Faults that let tenants meet."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 _NAMES = "sluicemq.formats.mount_points:MountPoint.__init__"

@@ -1,5 +1,0 @@
-"""`python -m bench.chaos`."""
-
-from bench.chaos.cli import main
-
-main()

@@ -1,0 +1,42 @@
+"""A retained value that is published during a SUBSCRIBE is neither older than it nor newer, and is still owed."""
+
+import pytest
+
+from tests.chaos.history import GATEWAY
+from tests.chaos.steady_traffic import Traffic
+
+
+def racing():
+    """Message 50 is the only retained value. It is sent at 60 s, and the SUBACK comes 5 ms later."""
+    traffic = Traffic()
+    traffic.messages[50].retain = True
+    return traffic, traffic.client("other").change("t", 1, 59.995)
+
+
+def test_a_value_that_comes_neither_live_nor_as_a_copy_is_a_violation():
+    traffic, client = racing()
+    client.receive(range(51, 200))
+    assert traffic.violations() == [
+        "the value t#50 (sent at 60.0 s through gw1) is missing after the SUBSCRIBE of c0 at 60.0 s"
+    ]
+
+
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_either_way_will_do(is_copy):
+    traffic, client = racing()
+    client.receive([50], retain=is_copy).receive(range(51, 200))
+    assert traffic.violations() == []
+
+
+def test_a_newer_value_will_do():
+    traffic, client = racing()
+    traffic.messages[52].retain = True
+    client.receive(range(51, 200))
+    assert traffic.violations() == []
+
+
+def test_it_can_be_missed_if_a_gateway_fails_at_that_moment():
+    traffic, client = racing()
+    client.receive(range(51, 200))
+    traffic.fail(GATEWAY, "gw1", 60)
+    assert traffic.violations() == []

@@ -1,0 +1,59 @@
+"""Checks that each session gets the first copies of a topic's messages in order. QoS 0 has its own order."""
+
+from bisect import bisect_right, insort
+from collections.abc import Iterator
+
+from tests.chaos.history import Arrival, Message
+from tests.chaos.verdict.cases import Case, Guarantee
+from tests.chaos.verdict.excuses import Cause, Excuse
+from tests.chaos.verdict.queues import appended_from
+from tests.chaos.verdict.receivers import Evidence, Subscriber
+from tests.chaos.verdict.repeats import resends
+from tests.chaos.verdict.subscriptions import Reception
+
+
+def check_order(evidence: Evidence) -> Iterator[Case]:
+    """Check all sessions outside share groups."""
+    for subscriber in evidence.subscribers:
+        for reception in () if subscriber.is_member else subscriber.receptions:
+            yield from _check_topic(evidence, subscriber, reception)
+
+
+def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Reception) -> Iterator[Case]:
+    case, messages, seen = Case(Guarantee.ORDER, reception.kind), reception.messages, set()
+    client = subscriber.session.client
+    at_qos_0: list[int] = []
+    above_qos_0: list[int] = []
+    for arrival in reception.live:
+        if arrival.number in seen:
+            continue
+        seen.add(arrival.number)
+        message, numbers = messages[arrival.number], above_qos_0 if arrival.qos else at_qos_0
+        ahead = [messages[number] for number in numbers[bisect_right(numbers, arrival.number) :]]
+        insort(numbers, arrival.number)
+        if not ahead:
+            yield case
+            continue
+        causes = []
+        if not any(map(message.precedes, ahead)):
+            excuse = Excuse.SPOOLED if message.spooled_by else Excuse.DUE_TOGETHER
+            bound = sum(not earlier.precedes(ahead[0]) for earlier in messages[: ahead[0].number])
+            causes = [Cause(excuse, f"the publish of {ahead[0]}, for {client}", ahead[0].sent_at, bound)]
+        elif evidence.health.may_follow(message, ahead[-1]) and not _was_assured(
+            subscriber, reception, message, arrival
+        ):
+            causes = resends(message, client, Excuse.SECOND_COPY)
+        receiver = subscriber.session.receiver(arrival)
+        yield case.violated(f"{message.described} is late for {receiver}, after #{ahead[-1].number}").unless(
+            *causes
+        )
+
+
+def _was_assured(subscriber: Subscriber, reception: Reception, message: Message, arrival: Arrival) -> bool:
+    """Whether the message's first copy had to arrive, so that this arrival is no later one."""
+    return (
+        not message.expiry
+        and min(reception.levels(message.sent_at, arrival.at)) > 0
+        and any(start < message.sent_at and arrival.at <= end for start, end in reception.held())
+        and not subscriber.queue.dropping(appended_from(message), message.routed_at, arrival.at)
+    )
