@@ -112,7 +112,7 @@ clean: ## Remove .venv, build output and caches, except the shared jar cache
 $(BIN)/python:
 	@echo "Creating $(VENV)"
 	@found=; for python in "$(PYTHON)" python$(PYTHON_VERSION) python3 python; do \
-	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; \
+	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; \
 	  then found="$$python"; break; fi; done; \
 	if [ -z "$$found" ]; then echo "There is no Python $(PYTHON_VERSION) on PATH: install it (uv python install $(PYTHON_VERSION)), or name it with make PYTHON=/path/to/python." >&2; exit 1; fi; \
 	"$$found" -m admin.stack.java || exit 1; \

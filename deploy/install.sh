@@ -3,7 +3,7 @@
 #   install.sh /opt/sluicemq dist/sluicemq-0.6.0-py3-none-any.whl spark,postgresql
 # FOLDER/bin has the commands. With the extra "spark", FOLDER/spark is a SPARK_HOME with the Kafka connector, and
 # FOLDER/jobs has the job files at paths that do not depend on the Python version. "delta" adds the Delta Lake jars.
-# PYTHON selects the interpreter (default: python3.14). CONSTRAINTS names the file with the dependencies' versions
+# PYTHON selects the interpreter (default: python3.15). CONSTRAINTS names the file with the dependencies' versions
 # (default: constraints.txt beside this script); if it is empty, pip takes the newest that the wheel allows.
 set -eu
 
@@ -14,7 +14,7 @@ fi
 folder=$1 wheel=$2 extras=$3 delta=${4:-}
 constraints=${CONSTRAINTS-$(dirname "$0")/constraints.txt}
 
-"${PYTHON:-python3.14}" -Im venv "$folder"
+"${PYTHON:-python3.15}" -Im venv "$folder"
 "$folder/bin/pip" install --no-cache-dir --disable-pip-version-check \
     ${constraints:+--constraint "$constraints"} "${wheel}[${extras}]"
 

@@ -1,7 +1,7 @@
 """Keeps each device's latest reading in PostgreSQL or Delta Lake, even after a kill -9.
 
     spark-submit examples/latest.py localhost:9092 checkpoints/latest postgresql://user@host/database
-    spark-submit --packages io.delta:delta-spark_4.2_2.13:4.4.0 examples/latest.py localhost:9092 checkpoints/lake lake
+    spark-submit --packages io.delta:delta-spark_4.3_2.13:4.5.0 examples/latest.py localhost:9092 checkpoints/lake lake
 
 In:   sensors/DEVICE/temp   {"time": "2026-12-01T10:00:05Z", "celsius": 31.5}
 Out:  that device's row of the table `latest`, or of the Delta table in that folder. An unreadable payload is skipped.

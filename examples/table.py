@@ -1,7 +1,7 @@
 """Streams typed readings into PostgreSQL or Delta Lake. Each message becomes one row, even after a kill -9.
 
     spark-submit examples/table.py localhost:9092 checkpoints/table postgresql://user@host/database
-    spark-submit --packages io.delta:delta-spark_4.2_2.13:4.4.0 examples/table.py localhost:9092 checkpoints/lake lake
+    spark-submit --packages io.delta:delta-spark_4.3_2.13:4.5.0 examples/table.py localhost:9092 checkpoints/lake lake
 
 In:   sensors/DEVICE/temp   {"time": "2026-12-01T10:00:05Z", "celsius": 31.5}
 Out:  a row of the table `readings`, or of the Delta table in that folder. An invalid value is null.

@@ -7,10 +7,10 @@
     <conf name="delta" description="what PySpark needs besides its own jars to read and write Delta Lake"/>
   </configurations>
   <dependencies defaultconf="delta->default">
-    <dependency org="io.delta" name="delta-spark_4.2_2.13" rev="4.4.0" transitive="false"/>
-    <dependency org="io.delta" name="delta-storage" rev="4.4.0" transitive="false"/>
-    <dependency org="io.delta" name="delta-kernel-api" rev="4.4.0" transitive="false"/>
-    <dependency org="io.delta" name="delta-kernel-defaults" rev="4.4.0" transitive="false"/>
-    <dependency org="io.delta" name="delta-kernel-unitycatalog" rev="4.4.0" transitive="false"/>
+    <dependency org="io.delta" name="delta-spark_4.3_2.13" rev="4.5.0" transitive="false"/>
+    <dependency org="io.delta" name="delta-storage" rev="4.5.0" transitive="false"/>
+    <dependency org="io.delta" name="delta-kernel-api" rev="4.5.0" transitive="false"/>
+    <dependency org="io.delta" name="delta-kernel-defaults" rev="4.5.0" transitive="false"/>
+    <dependency org="io.delta" name="delta-kernel-unitycatalog" rev="4.5.0" transitive="false"/>
   </dependencies>
 </ivy-module>

@@ -7,10 +7,10 @@
     <conf name="connector" description="what PySpark needs besides its own jars to read and write Kafka"/>
   </configurations>
   <dependencies>
-    <dependency org="org.apache.kafka" name="kafka_2.13" rev="4.1.1" conf="broker->default"/>
+    <dependency org="org.apache.kafka" name="kafka_2.13" rev="4.4.0" conf="broker->default"/>
     <!-- Without a binding of slf4j the broker would log nothing, not even that it has started. -->
-    <dependency org="org.apache.logging.log4j" name="log4j-slf4j-impl" rev="2.24.3" conf="broker->default"/>
-    <dependency org="org.apache.spark" name="spark-sql-kafka-0-10_2.13" rev="4.2.1" conf="connector->default">
+    <dependency org="org.apache.logging.log4j" name="log4j-slf4j-impl" rev="2.26.1" conf="broker->default"/>
+    <dependency org="org.apache.spark" name="spark-sql-kafka-0-10_2.13" rev="4.3.0" conf="connector->default">
       <!-- PySpark ships these, in these versions; a second copy would only cost time. -->
       <exclude org="org.apache.hadoop"/>
       <exclude org="org.scala-lang"/>

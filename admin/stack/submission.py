@@ -64,7 +64,7 @@ _FILES = {
 }
 _JOBS_IN_IMAGE = "local:///opt/sluicemq/jobs"
 """Where the image built from deploy/images/spark.Dockerfile has the jobs."""
-_TESTED = ("4.2.0", "4.2.1")
+_TESTED = ("4.3.0",)
 _COLLECTOR = re.compile(r"-XX:\+Use(Serial|Parallel|G1|Z|Shenandoah)GC ?")
 
 

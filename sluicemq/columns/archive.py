@@ -98,7 +98,7 @@ class Archive:
         if not has_source(self._spark, ArchiveFormat.DELTA):
             raise ArchiveError(
                 f"{self._path} is a Delta Lake table: start Spark with Delta's package and settings"
-                f" ({DELTA_PACKAGE} for Spark 4.2)"
+                f" ({DELTA_PACKAGE} for Spark 4.3)"
             )
         return ArchiveFormat.DELTA
 

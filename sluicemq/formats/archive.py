@@ -16,7 +16,7 @@ class ArchiveFormat(StrEnum):
     DELTA = "delta"
 
 
-DELTA_PACKAGE = "io.delta:delta-spark_4.2_2.13:4.4.0"
+DELTA_PACKAGE = "io.delta:delta-spark_4.3_2.13:4.5.0"
 """Maven coordinates for `--packages`, matching SluiceMQ's Spark version."""
 DELTA_SETTINGS = MappingProxyType(
     {

@@ -1,4 +1,4 @@
-"""Uses the broker's own packages where a job has them: the full wheel, on a classic Spark 4.2.
+"""Uses the broker's own packages where a job has them: the full wheel, on a classic Spark 4.3.
 
 Their Kafka client fixes positions as offsets and checks access before a query runs. Everywhere else the library leaves
 that to Spark's connector, and imports nothing but itself and PySpark.
@@ -19,13 +19,13 @@ from sluicemq.kafka_config.connection import KafkaConnection
 from sluicemq.shadowing import check_not_shadowed
 
 _PACKAGES = ("routing",)
-_SPARK = (4, 2)
+_SPARK = (4, 3)
 
 
 def why_unavailable(packages: Iterable[str] = _PACKAGES) -> str | None:
     """Why these packages of the broker cannot be imported; None if they can."""
     if tuple(map(int, pyspark.__version__.split(".")[:2])) < _SPARK:
-        return f"it needs Spark 4.2, and this is PySpark {pyspark.__version__}."
+        return f"it needs Spark 4.3, and this is PySpark {pyspark.__version__}."
     if not all(map(find_spec, ("sluicemq.kafka_io", "confluent_kafka", "pyarrow"))):
         return "it needs the full package: pip install 'sluicemq[spark]'."
     try:

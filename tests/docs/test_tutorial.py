@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 PAGE = (Path(__file__).parents[2] / "docs" / "getting-started.md").read_text()
 PASSWORD = "a-long-password"
-INTERACTIVE = ("python3.14 -m venv", "source ", "pip install", "sluicemq up", "sluicemq trace")
+INTERACTIVE = ("python3.15 -m venv", "source ", "pip install", "sluicemq up", "sluicemq trace")
 """Installing has its own tests, and the last two run until Ctrl-C."""
 
 
